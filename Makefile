@@ -9,7 +9,7 @@ export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) '-toolexec=env GOGC=400')
 # Binaries for users have no cgo, which costs a member CPU time (see cmd/detcd/slack). Nor have they
 # gRPC's trace pages, which detcd never serves, and which cost 4 MB of memory.
 COMMIT  ?= $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
-LDFLAGS := -w -X github.com/detcd/detcd/netio/build.commit=$(COMMIT)
+LDFLAGS := -w -X github.com/detcd/detcd/internal/build.commit=$(COMMIT)
 TAGS    := -tags=grpcnotrace
 BUILD   := CGO_ENABLED=0 $(GO) build $(TAGS)
 
@@ -39,14 +39,14 @@ clean: ## remove build and test output
 
 .PHONY: help build run test test-rest test-full clean
 
-include cmd/internal/testrun/suite.mk
-include cmd/internal/lint/lint.mk
+include internal/testutil/testrun/suite.mk
+include internal/lint/lint.mk
 include sim/sim.mk
-include netio/e2e/e2e.mk
+include internal/e2e/e2e.mk
 include netio/ui/ui.mk
 include netio/bucket/buckettest/s3.mk
-include netio/processtest/stock/stock.mk
+include internal/e2e/processtest/stock/stock.mk
 include cmd/detcd-torture/torture.mk
 include cmd/detcd-playground/playground.mk
-include bench/bench.mk
+include cmd/detcd-bench/bench.mk
 include deploy/deploy.mk

@@ -49,7 +49,7 @@ require (
 	go.opentelemetry.io/proto/otlp v1.11.0 // a collector for tests
 	go.uber.org/zap v1.28.0
 	go.yaml.in/yaml/v2 v2.4.4 // --config-file
-	golang.org/x/net v0.61.0 // header compression of HTTP/2 (node/http2), and its frames, to tell gRPC from HTTP
+	golang.org/x/net v0.61.0 // header compression of HTTP/2 (node/api/http2), and its frames, to tell gRPC from HTTP
 	golang.org/x/sys v0.49.0
 	golang.org/x/term v0.47.0 // detcdctl asks for passwords without an echo
 	google.golang.org/genproto/googleapis/api v0.0.0-20261026165753-2ffab32bce7e // a test reads the JSON gateway's routes with it

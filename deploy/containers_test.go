@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v2"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // service is a container as compose.yaml describes it. What is not here is refused.
@@ -265,7 +265,7 @@ func TestKubernetes_ObjectsFitTogether(t *testing.T) {
 		if container.get(probe, "httpGet", "path") != path || container.get(probe, "httpGet", "port") != "metrics" {
 			t.Errorf("%s asks %v", probe, container.get(probe, "httpGet"))
 		}
-		if !strings.Contains(read(t, "../netio/door/web/health.go"), `s.handleChecks(mux, "`+path[1:]+`"`) {
+		if !strings.Contains(read(t, "../netio/apiserver/web/health.go"), `s.handleChecks(mux, "`+path[1:]+`"`) {
 			t.Errorf("detcd no longer serves %s", path)
 		}
 	}
@@ -325,7 +325,7 @@ func TestKubernetes_TheDrillUsesTheClientsService(t *testing.T) {
 	}
 }
 
-// kubeadm's manifest has one container, by the name etcd. What it tells it is tried in netio/e2e.
+// kubeadm's manifest has one container, by the name etcd. What it tells it is tried in internal/e2e.
 func TestKubeadm_ThePatchExchangesTheImage(t *testing.T) {
 	pod := documents(t, "kubeadm/etcd0+strategic.yaml")["Pod/etcd"]
 	containers := pod.list("spec", "containers")
@@ -341,7 +341,7 @@ func TestKubeadm_ThePatchExchangesTheImage(t *testing.T) {
 // checkImage holds that all files name the image of this version.
 func checkImage(t testing.TB, where, image string) {
 	t.Helper()
-	version := regexp.MustCompile(`const Version = "(.*)"`).FindStringSubmatch(read(t, "../netio/build/build.go"))
+	version := regexp.MustCompile(`const Version = "(.*)"`).FindStringSubmatch(read(t, "../internal/build/build.go"))
 	if want := "ghcr.io/detcd/detcd:" + version[1]; image != want {
 		t.Errorf("%s: the image is %s, not %s", where, image, want)
 	}

@@ -3,8 +3,8 @@
 
 .PHONY: cross displays-test e2e-kube deploy-test archives packages packages-test migration-test image release release-tag
 
-VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' netio/build/build.go)
-ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/call/cluster.go)
+VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/build/build.go)
+ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/api/call/cluster.go)
 # The package of an untagged commit sorts after those of earlier commits. It sorts before the release
 # of a -dev version, as apt and dnf sort ~ first, and after that of any other version.
 UNTAGGED := $(if $(findstring -dev,$(VERSION)),$(subst -,~,$(VERSION)).,$(VERSION)+)$(shell TZ=UTC0 git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S 2>/dev/null || echo 0).$(subst -,.,$(COMMIT))
@@ -14,7 +14,7 @@ ARCHES  ?= amd64 arm64
 # All files get the commit's timestamp.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
-# The supported platforms. cmd/internal/lint/systems_test.go has the same list.
+# The supported platforms. internal/lint/systems_test.go has the same list.
 BINARY_TARGETS := linux/amd64 linux/arm64 darwin/arm64 windows/amd64
 RELEASED := ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
 
@@ -27,7 +27,7 @@ deploy-test: _monitoring-test ## test the manifests, alerts, dashboards and rele
 	$(GO) test $(ALL) ./deploy
 	cd deploy/compose && $(GO) vet . && $(GO) test .
 	cd deploy/kubernetes && $(GO) vet . && $(GO) test .
-	cd decode/kinds && $(GO) vet . && $(GO) test .
+	cd internal/decode/kinds && $(GO) vet . && $(GO) test .
 	cd deploy/release && $(GO) vet ./... && $(GO) test -count=1 ./...
 
 # -count=1, as Go's test cache ignores the files that the tests read from other modules. promtool is
@@ -38,7 +38,7 @@ _monitoring-test:
 # `make test-rest` runs the same test without the alerts. The state with a full disk needs root.
 displays-test: ui-check ## test that top, report, the web UI and the alerts agree (builds promtool, or PROMTOOL=PATH)
 	[ -n "$(PROMTOOL)" ] || $(GO) -C deploy/monitoring build -tags=remove_all_sd -o $(abspath $(BIN))/ github.com/prometheus/prometheus/cmd/promtool
-	DETCD_PROMTOOL=$(abspath $(or $(PROMTOOL),$(BIN)/promtool)) $(GO) test $(VETTED) -count=1 -v -timeout 30m -run TestDisplays_ ./netio/e2e
+	DETCD_PROMTOOL=$(abspath $(or $(PROMTOOL),$(BIN)/promtool)) $(GO) test $(VETTED) -count=1 -v -timeout 30m -run TestDisplays_ ./internal/e2e
 
 # The kube-apiserver versions to build, each in its own module. A first build takes up to one CPU
 # hour.
@@ -101,7 +101,7 @@ archives: $(ARCHIVED:%=$(DIST)/%) _dist-docs ## build a .tar.gz of the binaries 
 
 # The files in deploy/ name the image by the source's version, so the tag must match it.
 release-tag:
-	@[ "$(TAG)" = "v$(VERSION)" ] || { echo "the tag is $(TAG), but netio/build/build.go says $(VERSION): change the version there, and tag that commit" >&2; exit 1; }
+	@[ "$(TAG)" = "v$(VERSION)" ] || { echo "the tag is $(TAG), but internal/build/build.go says $(VERSION): change the version there, and tag that commit" >&2; exit 1; }
 
 release: packages image archives ## build the packages, images and archives, with checksums
 	cd $(DIST) && sha256sum *.deb *.rpm *.tar *.tar.gz > SHA256SUMS && cat SHA256SUMS

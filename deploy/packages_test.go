@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // A package of an unreleased build is newer than the last release and older than the next, and

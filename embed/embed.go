@@ -47,9 +47,9 @@ type Config struct {
 	// and failing backups go to the standard logger.
 	Logger *zap.Logger
 	// Adjust, unless nil, is called last, and may change any setting: cluster members, TLS, quotas,
-	// backups, or a cluster to follow. server.Config is config.Member, which documents the
+	// backups, or a cluster to follow. config.Member is config.Member, which documents the
 	// settings.
-	Adjust func(*server.Config)
+	Adjust func(*config.Member)
 }
 
 // Member is a running member.
@@ -167,7 +167,7 @@ func (m *Member) Endpoints() (endpoints []string) {
 
 // Failed delivers an error if the member fails, for example on a disk error. It then stops serving.
 // A client's watches retry, as for any member that is down.
-// After node.ErrReopen, which Start may return too, close the member and start it again with the
+// After core.ErrReopen, which Start may return too, close the member and start it again with the
 // same settings. A start without ForceNewCluster would rearm that setting for the next run.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }
 

@@ -14,12 +14,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
-	"github.com/detcd/detcd/netio/processtest"
-	"github.com/detcd/detcd/netio/server"
 )
 
 func start(t *testing.T, c Config) *Member {
@@ -100,7 +100,7 @@ func must(t *testing.T, errs ...error) {
 
 // asServer opens dir as `detcd --data-dir` does.
 func asServer(dir string) Config {
-	return Config{Adjust: func(c *server.Config) { c.DataDir = dir }}
+	return Config{Adjust: func(c *config.Member) { c.DataDir = dir }}
 }
 
 // swap runs a member, stores a value, and returns the previous one.
@@ -190,7 +190,7 @@ func TestStart_IgnoresOtherFiles(t *testing.T) {
 }
 
 func backupTo(url string) Config {
-	return Config{Adjust: func(c *server.Config) { c.BackupTo = url }}
+	return Config{Adjust: func(c *config.Member) { c.BackupTo = url }}
 }
 
 func eventually(t *testing.T, what string, holds func() bool) {

@@ -12,8 +12,8 @@ import (
 type Difference struct {
 	Field     string // such as header.revision, or kvs[a/1].value
 	Got, Want string
-	// Why explains Want, for example by a log entry.
-	Why string
+	// Reason explains Want, for example by a log entry.
+	Reason string
 	// Revision is the revision that Want comes from, or 0. Key is the field's key, or nil.
 	Revision int64
 	Key      []byte
@@ -21,8 +21,8 @@ type Difference struct {
 
 func (d Difference) String() string {
 	text := fmt.Sprintf("%s: got %s, want %s", d.Field, d.Got, d.Want)
-	if d.Why != "" {
-		text += " (" + d.Why + ")"
+	if d.Reason != "" {
+		text += " (" + d.Reason + ")"
 	}
 	return text
 }
@@ -51,7 +51,7 @@ func (c *comparison) add(field, got, want string) {
 
 func (c *comparison) compareMessages(path string, got, want protoreflect.Message) {
 	if got.Descriptor() != want.Descriptor() {
-		c.add(strings.TrimSuffix(path, "."), Text(got.Interface()), Text(want.Interface()))
+		c.add(strings.TrimSuffix(path, "."), FormatMessage(got.Interface()), FormatMessage(want.Interface()))
 		return
 	}
 	fields := want.Descriptor().Fields()
@@ -109,9 +109,9 @@ func (c *comparison) compareLists(name string, f protoreflect.FieldDescriptor, g
 		path := fmt.Sprintf("%s[%d]", name, i)
 		switch {
 		case i >= got.Len():
-			c.add(path, absentText, Text(want.Get(i).Message().Interface()))
+			c.add(path, absentText, FormatMessage(want.Get(i).Message().Interface()))
 		case i >= want.Len():
-			c.add(path, Text(got.Get(i).Message().Interface()), absentText)
+			c.add(path, FormatMessage(got.Get(i).Message().Interface()), absentText)
 		default:
 			c.compareMessages(path+".", got.Get(i).Message(), want.Get(i).Message())
 		}
@@ -137,9 +137,9 @@ func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor,
 			c.revision = m.Get(f).Int()
 		}
 		wantedKeys[string(c.key)] = true
-		path := name + "[" + Key(c.key) + "]"
+		path := name + "[" + FormatKey(c.key) + "]"
 		if a := gotByKey[string(c.key)]; a == nil {
-			c.add(path, absentText, Text(m.Interface()))
+			c.add(path, absentText, FormatMessage(m.Interface()))
 		} else {
 			c.compareMessages(path+".", a, m)
 		}
@@ -149,7 +149,7 @@ func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor,
 		c.key = m.Get(key).Bytes()
 		c.revision = 0
 		if !wantedKeys[string(c.key)] {
-			c.add(name+"["+Key(c.key)+"]", Text(m.Interface()), absentText)
+			c.add(name+"["+FormatKey(c.key)+"]", FormatMessage(m.Interface()), absentText)
 		}
 	}
 	if len(c.diffs) > diffsBefore {
@@ -158,7 +158,7 @@ func (c *comparison) compareByKey(name string, key protoreflect.FieldDescriptor,
 	keyOrder := func(l protoreflect.List) string {
 		var keys []string
 		for i := range l.Len() {
-			keys = append(keys, Key(l.Get(i).Message().Get(key).Bytes()))
+			keys = append(keys, FormatKey(l.Get(i).Message().Get(key).Bytes()))
 		}
 		return strings.Join(keys, " ")
 	}

@@ -58,7 +58,7 @@ func TestText_IsShort(t *testing.T) {
 		{&pb.LeaseTimeToLiveResponse{Header: &pb.ResponseHeader{Revision: 3, MemberId: 12345}, ID: 77, TTL: 4, Keys: [][]byte{[]byte("a")}},
 			"LeaseTimeToLiveResponse revision 3 ID=4d TTL=4 keys=[a]"},
 	} {
-		if got := Text(c.m); got != c.want {
+		if got := FormatMessage(c.m); got != c.want {
 			t.Errorf("got  %s\nwant %s", got, c.want)
 		}
 	}

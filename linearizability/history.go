@@ -1,9 +1,9 @@
 // Package linearizability records the committed log of a run and the clients' observations. Its
 // subpackages check that the two agree.
 //
-// Truth is the replayed committed log. History is the clients' operation history. Watches, leases,
-// locks and elections have their own records, in the packages that check them. Package model
-// defines the semantics of requests.
+// CommittedLog is the replayed committed log. History is the clients' operation history. Watches,
+// leases, locks and elections have their own records, in the packages that check them. Package
+// model defines the semantics of requests.
 //
 //	requests   reads and writes: linearizability, revisions
 //	watches    watches
@@ -38,10 +38,10 @@ type Outcome uint8
 const (
 	// Unknown requests may have taken effect, may do so later, or never.
 	Unknown Outcome = iota
-	// Answered requests succeeded.
-	Answered
-	// Refused requests certainly had no effect.
-	Refused
+	// Succeeded requests succeeded.
+	Succeeded
+	// Rejected requests certainly had no effect.
+	Rejected
 )
 
 func (o Outcome) String() string { return [...]string{"unknown", "answered", "refused"}[o] }
@@ -54,10 +54,10 @@ const Never = math.MaxUint64
 // simultaneous.
 type Operation struct {
 	Client       int
-	By           model.Caller // the identity that the client's token proves
+	Caller       model.Caller // the identity that the client's token proves
 	Call, Return uint64
 	Request      proto.Message // the API's request
-	Response     proto.Message // set if Answered
+	Response     proto.Message // set if Succeeded
 	Err          error
 	Outcome      Outcome
 	// Index and Position are where the request took effect, according to the responding member. For
@@ -78,14 +78,14 @@ type Applied struct {
 	Index    uint64
 	Position uint32
 	Request  *pb.InternalRaftRequest
-	// After is the revision before the request, if the log holds only the writes to some keys. It
-	// is 0 in a complete log. Only Truth uses it.
-	After int64
+	// PrevRevision is the revision before the request, if the log holds only the writes to some
+	// keys. It is 0 in a complete log. Only CommittedLog uses it.
+	PrevRevision int64
 }
 
-// InSpan reports whether key is in the API range [from, end). An empty end means from alone, and
+// InRange reports whether key is in the API range [from, end). An empty end means from alone, and
 // "\x00" means no upper bound.
-func InSpan(key, from, end []byte) bool {
+func InRange(key, from, end []byte) bool {
 	switch {
 	case len(end) == 0:
 		return bytes.Equal(key, from)

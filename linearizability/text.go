@@ -13,17 +13,17 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Text formats a request, a response or a part of one as a short line. It truncates long values,
-// and prints lease ids in hex, like etcdctl. (Protobuf's text format is long, and deliberately
-// varies between builds.)
-func Text(m proto.Message) string {
+// FormatMessage formats a request, a response or a part of one as a short line. It truncates long
+// values, and prints lease ids in hex, like etcdctl. (Protobuf's text format is long, and
+// deliberately varies between builds.)
+func FormatMessage(m proto.Message) string {
 	var b strings.Builder
 	writeMessage(&b, m)
 	return b.String()
 }
 
-// Clock formats a stamp, or a true time in nanoseconds, as simulated seconds.
-func Clock[T uint64 | int64](at T) string {
+// FormatTime formats a stamp, or a true time in nanoseconds, as simulated seconds.
+func FormatTime[T uint64 | int64](at T) string {
 	if uint64(at) >= math.MaxInt64 {
 		return "never"
 	}
@@ -33,13 +33,13 @@ func Clock[T uint64 | int64](at T) string {
 func writeMessage(b *strings.Builder, m proto.Message) {
 	switch r := m.(type) {
 	case *pb.PutRequest:
-		fmt.Fprintf(b, "put %s=%s", Key(r.GetKey()), Value(r.GetValue()))
+		fmt.Fprintf(b, "put %s=%s", FormatKey(r.GetKey()), FormatValue(r.GetValue()))
 		writeFlag(b, r.GetPrevKv(), "prev")
 		writeFlag(b, r.GetIgnoreValue(), "ignore-value")
 		writeFlag(b, r.GetIgnoreLease(), "ignore-lease")
 		writeLease(b, r.GetLease())
 	case *pb.RangeRequest:
-		fmt.Fprintf(b, "range %s", Span(r.GetKey(), r.GetRangeEnd()))
+		fmt.Fprintf(b, "range %s", FormatRange(r.GetKey(), r.GetRangeEnd()))
 		writeFlag(b, r.GetSerializable(), "serializable")
 		writeFlag(b, r.GetKeysOnly(), "keys-only")
 		writeFlag(b, r.GetCountOnly(), "count-only")
@@ -53,7 +53,7 @@ func writeMessage(b *strings.Builder, m proto.Message) {
 			fmt.Fprintf(b, " sort %v %v", r.GetSortTarget(), r.GetSortOrder())
 		}
 	case *pb.DeleteRangeRequest:
-		fmt.Fprintf(b, "delete %s", Span(r.GetKey(), r.GetRangeEnd()))
+		fmt.Fprintf(b, "delete %s", FormatRange(r.GetKey(), r.GetRangeEnd()))
 		writeFlag(b, r.GetPrevKv(), "prev")
 	case *pb.CompactionRequest:
 		fmt.Fprintf(b, "compact %d", r.GetRevision())
@@ -83,7 +83,7 @@ func writeMessage(b *strings.Builder, m proto.Message) {
 			}
 		}
 	case *pb.WatchCreateRequest:
-		fmt.Fprintf(b, "watch %s", Span(r.GetKey(), r.GetRangeEnd()))
+		fmt.Fprintf(b, "watch %s", FormatRange(r.GetKey(), r.GetRangeEnd()))
 		writeNumber(b, "from", r.GetStartRevision())
 		for _, f := range r.GetFilters() {
 			fmt.Fprintf(b, " %v", f)
@@ -94,13 +94,13 @@ func writeMessage(b *strings.Builder, m proto.Message) {
 	case *pb.InternalRaftRequest:
 		writeInternalRequest(b, r)
 	case *mvccpb.KeyValue:
-		fmt.Fprintf(b, "%s=%s(v%d,c%d,m%d", Key(r.GetKey()), Value(r.GetValue()), r.GetVersion(), r.GetCreateRevision(), r.GetModRevision())
+		fmt.Fprintf(b, "%s=%s(v%d,c%d,m%d", FormatKey(r.GetKey()), FormatValue(r.GetValue()), r.GetVersion(), r.GetCreateRevision(), r.GetModRevision())
 		if r.GetLease() != 0 {
 			fmt.Fprintf(b, ",lease %x", r.GetLease())
 		}
 		b.WriteByte(')')
 	case *mvccpb.Event:
-		fmt.Fprintf(b, "%v %s@%d", r.GetType(), Key(r.GetKv().GetKey()), r.GetKv().GetModRevision())
+		fmt.Fprintf(b, "%v %s@%d", r.GetType(), FormatKey(r.GetKv().GetKey()), r.GetKv().GetModRevision())
 	default:
 		writeResponse(b, m)
 	}
@@ -206,26 +206,26 @@ func fieldText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 func elementText(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	switch f.Kind() {
 	case protoreflect.MessageKind:
-		return Text(v.Message().Interface())
+		return FormatMessage(v.Message().Interface())
 	case protoreflect.BytesKind:
 		if f.Name() == "key" || f.Name() == "range_end" || f.Name() == "name" {
-			return Key(v.Bytes())
+			return FormatKey(v.Bytes())
 		}
-		return Value(v.Bytes())
+		return FormatValue(v.Bytes())
 	case protoreflect.EnumKind:
 		if value := f.Enum().Values().ByNumber(v.Enum()); value != nil {
 			return string(value.Name())
 		}
 	case protoreflect.Int64Kind:
-		if NamesLease(f) {
+		if IsLeaseField(f) {
 			return fmt.Sprintf("%x", v.Int())
 		}
 	}
 	return v.String()
 }
 
-// NamesLease reports whether a field holds a lease id.
-func NamesLease(f protoreflect.FieldDescriptor) bool {
+// IsLeaseField reports whether a field holds a lease id.
+func IsLeaseField(f protoreflect.FieldDescriptor) bool {
 	return f.Kind() == protoreflect.Int64Kind && !f.IsList() &&
 		(f.Name() == "lease" || f.Name() == "ID" && strings.HasPrefix(string(f.Parent().Name()), "Lease"))
 }
@@ -267,7 +267,7 @@ func writeCompare(b *strings.Builder, c *pb.Compare) {
 	if signs := [...]string{"=", ">", "<", "!="}; int(c.GetResult()) < len(signs) && c.GetResult() >= 0 {
 		sign = signs[c.GetResult()]
 	}
-	keys := Span(c.GetKey(), c.GetRangeEnd())
+	keys := FormatRange(c.GetKey(), c.GetRangeEnd())
 	switch u := c.GetTargetUnion().(type) {
 	case *pb.Compare_Version:
 		fmt.Fprintf(b, "version(%s)%s%d", keys, sign, u.Version)
@@ -276,7 +276,7 @@ func writeCompare(b *strings.Builder, c *pb.Compare) {
 	case *pb.Compare_ModRevision:
 		fmt.Fprintf(b, "mod(%s)%s%d", keys, sign, u.ModRevision)
 	case *pb.Compare_Value:
-		fmt.Fprintf(b, "value(%s)%s%s", keys, sign, Value(u.Value))
+		fmt.Fprintf(b, "value(%s)%s%s", keys, sign, FormatValue(u.Value))
 	case *pb.Compare_Lease:
 		fmt.Fprintf(b, "lease(%s)%s%x", keys, sign, u.Lease)
 	default:
@@ -284,15 +284,15 @@ func writeCompare(b *strings.Builder, c *pb.Compare) {
 	}
 }
 
-// Span formats a request's key range.
-func Span(key, end []byte) string {
+// FormatRange formats a request's key range.
+func FormatRange(key, end []byte) string {
 	switch {
 	case len(end) == 0:
-		return Key(key)
+		return FormatKey(key)
 	case len(end) == 1 && end[0] == 0:
-		return Key(key) + ".."
+		return FormatKey(key) + ".."
 	}
-	return Key(key) + ".." + Key(end)
+	return FormatKey(key) + ".." + FormatKey(end)
 }
 
 const (
@@ -300,16 +300,16 @@ const (
 	maxValueBytes = 24
 )
 
-// Key formats a key, quoted unless it is printable ASCII.
-func Key(k []byte) string {
+// FormatKey formats a key, quoted unless it is printable ASCII.
+func FormatKey(k []byte) string {
 	if len(k) == 0 {
 		return `""`
 	}
 	return formatBytes(k, maxKeyBytes)
 }
 
-// Value formats a value, truncated if long.
-func Value(v []byte) string { return formatBytes(v, maxValueBytes) }
+// FormatValue formats a value, truncated if long.
+func FormatValue(v []byte) string { return formatBytes(v, maxValueBytes) }
 
 func formatBytes(v []byte, limit int) string {
 	prefix := v[:min(len(v), limit)]

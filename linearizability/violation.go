@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Violation is a broken invariant. Promise is the invariant's name.
+// Violation is a broken invariant. Invariant is the invariant's name.
 type Violation struct {
-	Promise string
-	// Story describes the violation in a sentence or two.
-	Story string
+	Invariant string
+	// Message describes the violation in a sentence or two.
+	Message string
 	Subject
 	// Differences are the wrong fields of a response.
 	Differences []Difference
@@ -32,16 +32,16 @@ type Subject struct {
 	From, Until uint64
 }
 
-// Range is an API key range: see InSpan.
+// Range is an API key range: see InRange.
 type Range struct{ Key, End []byte }
 
-// Broken returns a Violation of an invariant.
-func Broken(invariant string, ops []int, format string, args ...any) *Violation {
-	return &Violation{Promise: invariant, Story: fmt.Sprintf(format, args...), Subject: Subject{Ops: ops}}
+// NewViolation returns a Violation of an invariant.
+func NewViolation(invariant string, ops []int, format string, args ...any) *Violation {
+	return &Violation{Invariant: invariant, Message: fmt.Sprintf(format, args...), Subject: Subject{Ops: ops}}
 }
 
-// About adds s to the violation's subject, and returns v.
-func (v *Violation) About(s Subject) *Violation {
+// WithSubject adds s to the violation's subject, and returns v.
+func (v *Violation) WithSubject(s Subject) *Violation {
 	v.Subject.add(s)
 	return v
 }
@@ -63,7 +63,7 @@ func (s *Subject) add(o Subject) {
 
 func (v *Violation) Error() string {
 	var b strings.Builder
-	b.WriteString(v.Promise + ": " + v.Story)
+	b.WriteString(v.Invariant + ": " + v.Message)
 	for _, d := range v.Differences {
 		b.WriteString("\n  " + d.String())
 	}

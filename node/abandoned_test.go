@@ -10,9 +10,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // caller is the patience of one.
@@ -27,22 +31,22 @@ func (c *caller) Ended() error {
 }
 
 // proposeFor proposes two puts in one batch: "given up" for a caller, and "wanted" for one who stays.
-func (s *seat) proposeFor(who *caller) (givenUp, wanted *outcome[Applied]) {
-	givenUp, wanted = &outcome[Applied]{}, &outcome[Applied]{}
+func (s *testMember) proposeFor(who *caller) (givenUp, wanted *outcome[core.Applied]) {
+	givenUp, wanted = &outcome[core.Applied]{}, &outcome[core.Applied]{}
 	s.turn(func() {
-		s.member.Propose(Rank{Patience: who}, put("given up", 0), givenUp.is(s.c))
+		s.member.Propose(core.Priority{Cancellation: who}, put("given up", 0), givenUp.is(s.c))
 		request := put("wanted", 0)
-		statemachine.Caller{User: "ann", AuthRevision: 1}.Sign(request)
-		s.member.Propose(Rank{Patience: &caller{}}, request, wanted.is(s.c))
+		logentry.Caller{User: "ann", AuthRevision: 1}.Sign(request)
+		s.member.Propose(core.Priority{Cancellation: &caller{}}, request, wanted.is(s.c))
 	})
 	return givenUp, wanted
 }
 
 // onlyWanted fails unless the wanted put was applied once, and the other one never.
-func onlyWanted(t *testing.T, s *seat, givenUp, wanted *outcome[Applied]) {
+func onlyWanted(t *testing.T, s *testMember, givenUp, wanted *outcome[core.Applied]) {
 	t.Helper()
 	s.c.run(10 * time.Second)
-	if s.holds("given up") || givenUp.times != 1 || !CertainlyNotApplied(givenUp.err) {
+	if s.holds("given up") || givenUp.times != 1 || !request.CertainlyNotApplied(givenUp.err) {
 		t.Errorf("the put that was given up: there %v, answered %d times, with %v", s.holds("given up"), givenUp.times, givenUp.err)
 	}
 	if wanted.times != 1 || wanted.err != nil || s.member.machine.Revision() != 2 {
@@ -69,7 +73,7 @@ func TestAbandoned_ADeposedLeaderDoesNotProposeItAgain(t *testing.T) {
 func TestAbandoned_IsDroppedWhileThereIsNoLeader(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
-	f, who := c.seat(2).raised(), &caller{}
+	f, who := c.testMember(2).raised(), &caller{}
 	f.cut = true
 	c.until("it knows of no leader", func() bool { return f.member.env.Leader() == 0 })
 	givenUp, wanted := f.proposeFor(who)
@@ -82,10 +86,10 @@ func TestAbandoned_ALateCopyIsNotAppliedBesideTheNewBatch(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
 	c.run(time.Second)
-	f, who := c.seat(2), &caller{}
+	f, who := c.testMember(2), &caller{}
 	var late []byte
 	c.lose = func(_, _ port.MemberID, p []byte) bool {
-		if late == nil && MessageKind(p) == "forward" {
+		if late == nil && wire.MessageKind(p) == "forward" {
 			late = p
 			return true
 		}
@@ -105,7 +109,7 @@ func TestAbandoned_AHeldBatchIsAnsweredIfItIsApplied(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1).raised()
 	c.run(time.Second)
-	f, who := c.seat(2), &caller{}
+	f, who := c.testMember(2), &caller{}
 	c.lose = func(_, to port.MemberID, p []byte) bool { return to == 1 && isRaft(p, raftpb.MsgAppResp) }
 	givenUp, wanted := f.proposeFor(who)
 	c.run(20 * hop)
@@ -122,7 +126,7 @@ func TestAbandoned_IsNotSentAgainInTheSameTerm(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
 	c.run(time.Second)
-	f, who := c.seat(2), &caller{}
+	f, who := c.testMember(2), &caller{}
 	f.cut = true
 	_, wanted := f.proposeFor(who)
 	who.gone = true
@@ -130,7 +134,7 @@ func TestAbandoned_IsNotSentAgainInTheSameTerm(t *testing.T) {
 	f.cut = false
 	f.apply(put("later", 0))
 	c.until("the wanted put is answered", wanted.come)
-	if f.holds("given up") || f.holds("wanted") || CertainlyNotApplied(wanted.err) {
+	if f.holds("given up") || f.holds("wanted") || request.CertainlyNotApplied(wanted.err) {
 		t.Errorf("the batch is applied: %v; its other caller is told %v", f.holds("wanted"), wanted.err)
 	}
 }
@@ -139,13 +143,13 @@ func TestAbandoned_AChangeOfTheMembersIsNotProposedAgain(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	old, who := c.elect(1).raised(), &caller{}
 	old.cut = true
-	removal := statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 3}}
-	o := &outcome[Applied]{}
-	old.turn(func() { old.member.ChangeMembers(Change{MemberChange: removal, Patience: who}, o.is(c)) })
+	removal := logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 3}}
+	o := &outcome[core.Applied]{}
+	old.turn(func() { old.member.ChangeMembers(membership.Change{MemberChange: removal, Cancellation: who}, o.is(c)) })
 	who.gone = true
 	c.leader()
 	old.cut = false
-	if c.until("it is answered", o.come); old.member.machine.Removed(3) || !CertainlyNotApplied(o.err) {
+	if c.until("it is answered", o.come); old.member.machine.Removed(3) || !request.CertainlyNotApplied(o.err) {
 		t.Errorf("3 is removed: %v; the answer is %v", old.member.machine.Removed(3), o.err)
 	}
 }
@@ -153,11 +157,11 @@ func TestAbandoned_AChangeOfTheMembersIsNotProposedAgain(t *testing.T) {
 // A change waits in the leader behind another one, for longer than its caller does.
 func TestAbandoned_AChangeThatWaitsInTheLeaderIsGivenUp(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	one, two, three := c.elect(1).raised(), c.seat(2), c.seat(3)
+	one, two, three := c.elect(1).raised(), c.testMember(2), c.testMember(3)
 	c.run(time.Second)
 	a, b := two.hang(&two.member.ports.WALLane), three.hang(&three.member.ports.WALLane)
-	one.change(statemachine.AddLearner, 4)
-	removal := one.change(statemachine.Remove, 3)
+	one.change(logentry.AddLearner, 4)
+	removal := one.change(logentry.Remove, 3)
 	c.run(time.Minute)
 	a.release()
 	b.release()
@@ -172,15 +176,15 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
 	c.run(time.Second)
-	f, who, first := c.seat(2), &caller{}, true
+	f, who, first := c.testMember(2), &caller{}, true
 	c.lose = func(_, _ port.MemberID, p []byte) bool {
-		lost := first && MessageKind(p) == "forward"
+		lost := first && wire.MessageKind(p) == "forward"
 		first = first && !lost
 		return lost
 	}
 	_, wanted := f.proposeFor(who)
 	who.gone = true
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.deaf = true
 		s.stall(40 * time.Millisecond)
 	}
@@ -188,7 +192,7 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 	puts := 0
 	again = func(i int) {
 		puts++
-		f.member.Propose(Rank{Client: "busy"}, putValue(fmt.Sprint(i), string(make([]byte, 64<<10))), func(Applied, error) {
+		f.member.Propose(core.Priority{Client: "busy"}, putValue(fmt.Sprint(i), string(make([]byte, 64<<10))), func(core.Applied, error) {
 			if !wanted.come() {
 				f.host.Do(hop, world.Client, func() { again(i) })
 			}
@@ -208,13 +212,13 @@ func TestAbandoned_AHeldBatchDoesNotStarve(t *testing.T) {
 
 // mixAges makes a follower with a window of one batch send an old and a young request together. It
 // returns that message, undelivered, once the old request has timed out.
-func mixAges(f *seat, kind string, send func(age int)) (held []byte) {
+func mixAges(f *testMember, kind string, send func(age int)) (held []byte) {
 	c, timeout := f.c, f.member.env.Config().RequestTimeout
 	c.lose = func(_, _ port.MemberID, p []byte) bool {
-		if MessageKind(p) == kind {
+		if wire.MessageKind(p) == kind {
 			held = slices.Clone(p)
 		}
-		return MessageKind(p) == kind
+		return wire.MessageKind(p) == kind
 	}
 	send(0) // fills the window until it times out
 	c.run(time.Second / 2)
@@ -228,14 +232,14 @@ func mixAges(f *seat, kind string, send func(age int)) (held []byte) {
 
 func TestExpired_OnlyTheOldWriteOfABatchFails(t *testing.T) {
 	for _, arrives := range []bool{true, false} {
-		c := newCluster(t, 3, func(c *Config) { c.Limits.BatchesUnderWay = 1 })
+		c := newCluster(t, 3, func(c *core.Config) { c.Limits.BatchesInFlight = 1 })
 		c.elect(1).raised()
 		c.run(time.Second)
-		f := c.seat(2)
-		var puts [3]*outcome[Applied]
+		f := c.testMember(2)
+		var puts [3]*outcome[core.Applied]
 		held := mixAges(f, "forward", func(i int) { puts[i] = f.propose(put(fmt.Sprint(i), 0)) })
 		old, young := puts[1], puts[2]
-		if old.err == nil || CertainlyNotApplied(old.err) || young.come() {
+		if old.err == nil || request.CertainlyNotApplied(old.err) || young.come() {
 			t.Fatalf("the old put has %v, and the young one %+v", old.err, young)
 		}
 		wantRevision := int64(2)
@@ -255,13 +259,13 @@ func TestExpired_OnlyTheOldWriteOfABatchFails(t *testing.T) {
 }
 
 func TestExpired_OnlyTheOldRenewalOfABatchFails(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.Limits.LeaseMessages = 1 })
+	c := newCluster(t, 3, func(c *core.Config) { c.Limits.LeaseMessages = 1 })
 	l := c.elect(1).raised()
 	for i := range int64(3) {
 		l.apply(grant(1+i, 100+i))
 	}
 	var renewals [3]*outcome[int64]
-	f := c.seat(2)
+	f := c.testMember(2)
 	mixAges(f, "lease", func(i int) { renewals[i] = f.renew(1 + int64(i)) })
 	old, young := renewals[1], renewals[2]
 	c.until("the young renewal is answered", young.come)

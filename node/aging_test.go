@@ -6,14 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/storage"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A short history stays in memory. Of a long one a part stays, and the rest outlives a restart.
 func TestAging_OfShortAndLongHistory(t *testing.T) {
 	const most = 64 << 10
-	c := newCluster(t, 1, func(c *Config) { c.Limits.HistoryBytes, c.SnapshotEntries = most, 50 })
+	c := newCluster(t, 1, func(c *core.Config) { c.Limits.HistoryBytes, c.SnapshotEntries = most, 50 })
 	s, puts := c.leader(), 0
 	value := func(i int) string { return fmt.Sprintf("%500d", i) }
 	putUpTo := func(n int) {
@@ -31,7 +32,7 @@ func TestAging_OfShortAndLongHistory(t *testing.T) {
 	s.reopened()
 	c.until("all is applied", func() bool { return s.member.machine.Revision() > int64(puts) })
 	for i := range puts {
-		at := statemachine.Revision{Main: int64(i) + 2}
+		at := store.Revision{Main: int64(i) + 2}
 		kv, err := s.member.machine.Published().ValueAt([]byte("k"), at)
 		if err != nil || !strings.Contains(string(kv), value(i)) {
 			t.Fatalf("at revision %d the value is %q, error %v", at.Main, kv, err)
@@ -42,7 +43,7 @@ func TestAging_OfShortAndLongHistory(t *testing.T) {
 // A start would take long over history that the snapshot only names, so a compaction replaces it.
 func TestAging_ACompactionBringsASnapshot(t *testing.T) {
 	const due = 256 << 10
-	c := newCluster(t, 1, func(c *Config) { c.Limits.HistoryBytes, c.SnapshotBytes = 1, due })
+	c := newCluster(t, 1, func(c *core.Config) { c.Limits.HistoryBytes, c.SnapshotBytes = 1, due })
 	s := c.leader()
 	for i := 0; i < 3*due/1000 || s.member.storage.Stats().AppliedBytes > 0; i++ {
 		s.apply(putValue("k", strings.Repeat("v", 1000)))

@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -14,7 +15,7 @@ func raise(whose port.MemberID) *pb.InternalRaftRequest {
 }
 
 // alarms are those that a member knows of, by whose they are.
-func (s *seat) alarms() (whose []port.MemberID) {
+func (s *testMember) alarms() (whose []port.MemberID) {
 	for _, a := range s.member.machine.Published().Alarms() {
 		whose = append(whose, port.MemberID(a.GetMemberID()))
 	}
@@ -26,11 +27,11 @@ func large(key string) *pb.InternalRaftRequest {
 }
 
 // A deletion makes no room yet: the value can still be read at an older revision.
-func TestRelief_TheAlarmEndsOnceACompactionHasMadeRoom(t *testing.T) {
+func TestAlarmClearer_TheAlarmEndsOnceACompactionHasMadeRoom(t *testing.T) {
 	for _, quota := range []int64{10_000, 0} {
-		c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = quota })
+		c := newCluster(t, 3, func(c *core.Config) { c.AlarmQuota = quota })
 		l := c.leader()
-		f := c.seat(l.id%3 + 1)
+		f := c.testMember(l.id%3 + 1)
 		l.apply(large("a"))
 		l.apply(raise(f.id))
 		l.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("a")}})
@@ -47,10 +48,10 @@ func TestRelief_TheAlarmEndsOnceACompactionHasMadeRoom(t *testing.T) {
 }
 
 // The leader does it for a member that is away, and for who is none.
-func TestRelief_ForWhomTheLeaderDoesIt(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
+func TestAlarmClearer_ForWhomTheLeaderDoesIt(t *testing.T) {
+	c := newCluster(t, 3, func(c *core.Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
-	away := c.seat(l.id%3 + 1)
+	away := c.testMember(l.id%3 + 1)
 	away.kill()
 	l.apply(raise(away.id))
 	l.apply(raise(77))
@@ -63,10 +64,10 @@ func TestRelief_ForWhomTheLeaderDoesIt(t *testing.T) {
 
 // raft forgets with each check of its quorum which members it has heard of. That makes none of them one
 // that is away.
-func TestRelief_TheLeaderLeavesItToMembersThatAreThere(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
+func TestAlarmClearer_TheLeaderLeavesItToMembersThatAreThere(t *testing.T) {
+	c := newCluster(t, 3, func(c *core.Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
-	f := c.seat(l.id%3 + 1)
+	f := c.testMember(l.id%3 + 1)
 	f.member.space = fixedVerdict{space: true}
 	l.apply(raise(f.id))
 	if c.run(10 * time.Second); len(l.alarms()) != 1 {
@@ -75,8 +76,8 @@ func TestRelief_TheLeaderLeavesItToMembersThatAreThere(t *testing.T) {
 }
 
 // Room under the quota is not enough where there is none in memory, or on the disk.
-func TestRelief_TheAlarmStaysWhileTheMemberIsShortOfSpace(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.AlarmQuota = 10_000 })
+func TestAlarmClearer_TheAlarmStaysWhileTheMemberIsShortOfSpace(t *testing.T) {
+	c := newCluster(t, 1, func(c *core.Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
 	l.member.space = fixedVerdict{space: true}
 	l.apply(raise(l.id))
@@ -90,8 +91,8 @@ func TestRelief_TheAlarmStaysWhileTheMemberIsShortOfSpace(t *testing.T) {
 }
 
 // A script lists the alarms, makes room, and disarms those that it has listed: in time, or too late.
-func TestRelief_AScriptFindsTheAlarmAndMayDisarmIt(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.AlarmQuota = 10_000 })
+func TestAlarmClearer_AScriptFindsTheAlarmAndMayDisarmIt(t *testing.T) {
+	c := newCluster(t, 1, func(c *core.Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
 	l.apply(raise(0)) // a person's, which stays
 	disarm := raise(l.id)
@@ -109,9 +110,9 @@ func TestRelief_AScriptFindsTheAlarmAndMayDisarmIt(t *testing.T) {
 
 // A member whose WAL hangs answers heartbeats, but does not apply the compaction that frees space.
 func TestAlarm_OfAHungMemberIsCleared(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
+	c := newCluster(t, 3, func(c *core.Config) { c.AlarmQuota = 10_000 })
 	l := c.leader()
-	hung := c.seat(l.id%3 + 1)
+	hung := c.testMember(l.id%3 + 1)
 	l.apply(large("a"))
 	l.apply(raise(hung.id))
 	c.run(time.Second)
@@ -145,9 +146,9 @@ func TestAlarm_OfAMemberThatKeepsUpStays(t *testing.T) {
 		{"under load with fsyncs of three election timeouts", true, 30 * tick},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 10_000 })
+			c := newCluster(t, 3, func(c *core.Config) { c.AlarmQuota = 10_000 })
 			l := c.leader()
-			f := c.seat(l.id%3 + 1)
+			f := c.testMember(l.id%3 + 1)
 			f.member.space = fixedVerdict{space: true}
 			f.slowWAL(test.fsync)
 			l.apply(raise(f.id))
@@ -166,12 +167,12 @@ func TestAlarm_OfAMemberThatKeepsUpStays(t *testing.T) {
 
 // The match index does not move during a snapshot transfer, however well that goes.
 func TestAlarm_OfAMemberThatReceivesASnapshotStays(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.AlarmQuota = 1 << 30
 		c.ChunkBytes = 64
 	})
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	f.member.space = fixedVerdict{space: true}
 	f.cut = true
 	l.outpace()

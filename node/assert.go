@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/core"
 )
 
 // These assertions are cheap, so they run in production, each at the step that could violate it.
@@ -24,7 +24,7 @@ func (m *Member) assertNoPendingSnapshot(index uint64) {
 // assertStoredConfState checks that the ConfState stored for snapshots matches the members. It runs
 // before Raft may request a snapshot in the middle of an entry.
 func (m *Member) assertStoredConfState() {
-	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), EncodeConfState(core.ConfStateOf(members))) {
+	if members := m.machine.Members(); !bytes.Equal(m.machine.ConfState(), core.EncodeConfState(core.ConfStateOf(members))) {
 		m.env.Panicf("raft is called while the stored ConfState does not match the members %v", members)
 	}
 }

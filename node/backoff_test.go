@@ -7,48 +7,49 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
 
-// picky is a seat's disk that takes all but snapshots, where the test says so.
+// picky is a member's disk that takes all but snapshots, where the test says so.
 type picky struct {
 	*world.Disk
-	seat *seat
+	testMember *testMember
 }
 
 func (p picky) Create(name string, size int64) (port.File, error) {
-	if p.seat.refused != nil && strings.HasPrefix(name, "snap-") {
-		return nil, fmt.Errorf("create %s: %w", name, p.seat.refused)
+	if p.testMember.refused != nil && strings.HasPrefix(name, "snap-") {
+		return nil, fmt.Errorf("create %s: %w", name, p.testMember.refused)
 	}
 	f, err := p.Disk.Create(name, size)
 	if err == nil && strings.HasPrefix(name, "values-") {
-		return unsynced{bounded{f, p.seat}, p.seat}, nil
+		return unsynced{bounded{f, p.testMember}, p.testMember}, nil
 	}
 	if err == nil && strings.HasPrefix(name, "snap-") {
-		return bounded{f, p.seat}, nil
+		return bounded{f, p.testMember}, nil
 	}
 	return f, err
 }
 
-func (p picky) Room() (int64, error) {
-	if p.seat.size == 0 {
-		return p.Disk.Room()
+func (p picky) FreeSpace() (int64, error) {
+	if p.testMember.size == 0 {
+		return p.Disk.FreeSpace()
 	}
-	return p.seat.room(), nil
+	return p.testMember.room(), nil
 }
 
 // room is what is free on a disk that has a size.
-func (s *seat) room() int64 { return max(0, s.size-s.bytesOf("")) }
+func (s *testMember) room() int64 { return max(0, s.size-s.bytesOf("")) }
 
 // bounded is a file that grows only while its disk has room.
 type bounded struct {
 	port.File
-	seat *seat
+	testMember *testMember
 }
 
 func (f bounded) WriteAt(p []byte, off int64) (int, error) {
-	if f.seat.size > 0 && int64(len(p)) > f.seat.room() {
+	if f.testMember.size > 0 && int64(len(p)) > f.testMember.room() {
 		return 0, port.ErrNoSpace
 	}
 	return f.File.WriteAt(p, off)
@@ -57,19 +58,19 @@ func (f bounded) WriteAt(p []byte, off int64) (int, error) {
 // unsynced is a file whose syncs or writes fail, where the test says so.
 type unsynced struct {
 	port.File
-	seat *seat
+	testMember *testMember
 }
 
 func (f unsynced) WriteAt(p []byte, off int64) (int, error) {
-	if most := f.seat.valuesMost; most > 0 && f.seat.bytesOf("values-")+int64(len(p)) > most {
+	if most := f.testMember.valuesMost; most > 0 && f.testMember.bytesOf("values-")+int64(len(p)) > most {
 		return 0, port.ErrNoSpace
 	}
 	return f.File.WriteAt(p, off)
 }
 
 func (f unsynced) Sync() error {
-	if f.seat.unsynced != nil {
-		return f.seat.unsynced
+	if f.testMember.unsynced != nil {
+		return f.testMember.unsynced
 	}
 	return f.File.Sync()
 }
@@ -79,7 +80,7 @@ func (f unsynced) Sync() error {
 func TestSnapshot_OneThatCanNotBeWrittenIsTriedAgain(t *testing.T) {
 	for _, reason := range []error{port.ErrNoSpace, errors.New("input/output error")} {
 		const due = 64 << 10
-		c := newCluster(t, 1, func(c *Config) { c.SnapshotBytes = due })
+		c := newCluster(t, 1, func(c *core.Config) { c.SnapshotBytes = due })
 		l := c.leader()
 		l.refused = reason
 		for range 3 * due / 1000 {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -14,7 +14,7 @@ func TestValues_AFollowerTakesEntriesNoFasterThanItWritesThem(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	const each, swampedBytes, values = 1 << 20, 40 << 20, 52
 	c, l := withColdValue(t, 3, format.Newest)
-	slow := c.seat(2)
+	slow := c.testMember(2)
 	writing := slow.hang(&slow.member.ports.SnapshotLane)
 	value := incompressible(0, each)
 	for i := range values {
@@ -34,7 +34,7 @@ func TestValues_AFollowerWithAFullDiskKeepsReplicating(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	const each, values = 1 << 20, 56
 	c, l := withColdValue(t, 3, format.Newest)
-	full := c.seat(2)
+	full := c.testMember(2)
 	full.valuesMost = 1
 	value := incompressible(0, each)
 	for i := range values {

@@ -10,14 +10,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/shipper"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // wantFailing checks the reported causes, separated by blanks, and a part of the problem's text.
-func (s *seat) wantFailing(causes, text string) {
+func (s *testMember) wantFailing(causes, text string) {
 	s.c.t.Helper()
 	status := s.member.Status().Backup
 	var got []string
@@ -54,22 +54,22 @@ func (d *denying) Remove(name string) error {
 }
 
 // The log keeps flowing in all these cases, so the unshipped age shows nothing.
-func TestShipper_ReportsEachFailureWhileItLasts(t *testing.T) {
+func TestUploader_ReportsEachFailureWhileItLasts(t *testing.T) {
 	for cause, what := range map[string]string{
 		"full_backup": "/base/", "etcd_snapshot": "/etcd/", "prune": "delete",
 	} {
 		t.Run(cause, func(t *testing.T) {
-			c, l := newShippingCluster(t, 1)
+			c, l := newBackupCluster(t, 1)
 			l.uploadsFullBackups(2)
 			c.run(time.Minute)
 			l.member.ports.Backup.Bucket = &denying{Bucket: c.bucket, what: what}
 			l.member.env.Config().Limits.SurveyInterval = time.Hour
-			l.member.env.Config().Limits.BaseInterval = time.Second
+			l.member.env.Config().Limits.FullBackupInterval = time.Second
 			l.overwrites(1)
 			c.run(30 * time.Second)
 			l.member.env.Config().BackupKeep = time.Second
 			c.run(time.Minute)
-			l.ships()
+			l.awaitUploaded()
 			l.wantFailing(cause, "access denied")
 			l.member.ports.Backup.Bucket = c.bucket
 			c.run(3 * time.Minute)
@@ -78,8 +78,8 @@ func TestShipper_ReportsEachFailureWhileItLasts(t *testing.T) {
 	}
 }
 
-func TestShipper_RepairsAndReportsAnEmptiedBucketBetweenSurveys(t *testing.T) {
-	c, l := newShippingCluster(t, 1)
+func TestUploader_RepairsAndReportsAnEmptiedBucketBetweenSurveys(t *testing.T) {
+	c, l := newBackupCluster(t, 1)
 	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	c.run(time.Minute)
 	c.bucket.Take(c.world.NewBucket())
@@ -92,8 +92,8 @@ func TestShipper_RepairsAndReportsAnEmptiedBucketBetweenSurveys(t *testing.T) {
 	l.wantFailing("", "")
 }
 
-func TestShipper_BacksOffWhenTheFirstBaseFails(t *testing.T) {
-	c, l := newShippingCluster(t, 1)
+func TestUploader_BacksOffWhenTheFirstBaseFails(t *testing.T) {
+	c, l := newBackupCluster(t, 1)
 	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	bucket := &denying{Bucket: c.bucket, what: "/base/"}
 	l.member.ports.Backup.Bucket = bucket
@@ -108,11 +108,11 @@ func TestShipper_BacksOffWhenTheFirstBaseFails(t *testing.T) {
 	c.wantSpans(1)
 }
 
-func TestShipper_ReportsWhatHoldsTheFormat(t *testing.T) {
+func TestUploader_ReportsWhatHoldsTheFormat(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	c.bucket = c.world.NewBucket()
-	old := c.seat(3)
-	for _, s := range c.seats {
+	old := c.testMember(3)
+	for _, s := range c.members {
 		s.known = format.Backups - 1
 		s.open()
 	}
@@ -120,13 +120,13 @@ func TestShipper_ReportsWhatHoldsTheFormat(t *testing.T) {
 		ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: "3.7.0"}})
 	c.run(5 * time.Second)
 	old.kill()
-	upgrade := func(s *seat) {
+	upgrade := func(s *testMember) {
 		s.kill()
 		s.known = 0
 		s.open()
 	}
-	upgrade(c.seat(1))
-	upgrade(c.seat(2))
+	upgrade(c.testMember(1))
+	upgrade(c.testMember(2))
 	l := c.leader()
 	held := func(advice string) {
 		t.Helper()
@@ -141,7 +141,7 @@ func TestShipper_ReportsWhatHoldsTheFormat(t *testing.T) {
 	upgrade(old)
 	held("`detcdctl downgrade cancel`")
 	l.apply(&pb.InternalRaftRequest{DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{}})
-	l.ships()
+	l.awaitUploaded()
 	l.wantFailing("", "")
 	c.wantSpans(1)
 }
@@ -161,8 +161,8 @@ func (f *failingList) List(prefix, after string, visit func(string, int64) bool)
 }
 
 // The failed probe brings the next survey forward, which finds the repaired backups.
-func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
-	c, l := newShippingCluster(t, 1)
+func TestUploader_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
+	c, l := newBackupCluster(t, 1)
 	l.member.env.Config().Limits.SurveyInterval = time.Hour
 	c.run(time.Minute)
 	c.bucket.Take(c.world.NewBucket())
@@ -175,10 +175,10 @@ func TestShipper_AnEarlySurveyDoesNotHideAnEmptiedBucket(t *testing.T) {
 	l.wantFailing("", "")
 }
 
-func TestShipper_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
+func TestUploader_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
 	mark.Named("entries leave the WAL before they are uploaded, so a full backup follows").Expect(t)
-	c, l := newShippingCluster(t, 1)
-	c.bucket.Trouble.Full = true
+	c, l := newBackupCluster(t, 1)
+	c.bucket.Faults.Full = true
 	for range 100 {
 		l.overwrites(10)
 		l.compactsAll()
@@ -188,7 +188,7 @@ func TestShipper_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
 			c.bucket.Take(c.world.NewBucket())
 		}
 		c.run(3 * time.Minute)
-		if b := l.member.Status().Backup; b.Failing[shipper.TaskIntact] != emptied {
+		if b := l.member.Status().Backup; b.Failing[backup.TaskIntact] != emptied {
 			t.Errorf("emptied: %t, but the leader reports %q", emptied, b.Problem)
 		}
 	}

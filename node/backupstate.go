@@ -8,9 +8,9 @@ import (
 // BackupStateOf summarizes a view in O(1). A restore drill compares the cluster's summary with that
 // of the restored state.
 func BackupStateOf(v *statemachine.View) *inspectpb.BackupState {
-	shipping := v.Shipping()
-	s := &inspectpb.BackupState{Series: shipping.History, Written: shipping.Written,
-		Shipped: shipping.Shipped, Revision: v.Revision()}
+	backup := v.BackupProgress()
+	s := &inspectpb.BackupState{Series: backup.History, Written: backup.Written,
+		Shipped: backup.Uploaded, Revision: v.Revision()}
 	s.Applied, _ = v.Applied()
 	s.KeysHash, s.LeasesHash, s.AuthHash = v.PartHashes()
 	return s

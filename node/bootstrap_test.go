@@ -11,29 +11,30 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // holds says whether the member's published state has a key.
-func (s *seat) holds(key string) bool {
+func (s *testMember) holds(key string) bool {
 	r, err := s.member.views.Published().Range(&pb.RangeRequest{Key: []byte(key)})
 	return err == nil && r.Response().GetCount() == 1
 }
 
 // newlyBorn says that it is not decided yet how the member's log begins.
-func (s *seat) newlyBorn() bool { return s.member.bootstrap != nil }
+func (s *testMember) newlyBorn() bool { return s.member.bootstrap != nil }
 
-func TestNewborn_AWipedMemberThatIsKnownIsRefused(t *testing.T) {
+func TestUninitialized_AWipedMemberThatIsKnownIsRefused(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		c := newCluster(t, 3, nil)
 		l := c.elect(1)
 		for i := range 10 {
 			l.apply(put(fmt.Sprint(i), 0))
 		}
-		wiped := c.seat(3)
+		wiped := c.testMember(3)
 		wiped.apply(put("of its own", 0)) // so that all know it, and not only the leader
 		c.run(time.Second)
 		old := wiped.wipe()
@@ -43,7 +44,7 @@ func TestNewborn_AWipedMemberThatIsKnownIsRefused(t *testing.T) {
 		}
 		wiped.open()
 		c.until("the wiped member ends", func() bool { return wiped.failed != nil })
-		if !errors.Is(wiped.failed, ErrBootstrapped) || !strings.Contains(wiped.failed.Error(), "member 3 has already been bootstrapped") {
+		if !errors.Is(wiped.failed, membership.ErrBootstrapped) || !strings.Contains(wiped.failed.Error(), "member 3 has already been bootstrapped") {
 			t.Fatalf("it ends with: %v", wiped.failed)
 		}
 		// With the same empty disk it is refused again, and with its own it is as before.
@@ -62,22 +63,22 @@ func TestNewborn_AWipedMemberThatIsKnownIsRefused(t *testing.T) {
 	}
 }
 
-func TestNewborn_FoundersStartInAnyOrder(t *testing.T) {
+func TestUninitialized_FoundersStartInAnyOrder(t *testing.T) {
 	for _, gap := range []time.Duration{0, 50 * time.Millisecond, 300 * time.Millisecond, 1500 * time.Millisecond, 20 * time.Second} {
 		for _, n := range []int{2, 3, 4, 5} {
 			for _, preVote := range []bool{true, false} {
-				c := newSeats(t, n, func(c *Config) { c.DisablePreVote = !preVote })
-				for _, s := range c.seats {
+				c := newSeats(t, n, func(c *core.Config) { c.DisablePreVote = !preVote })
+				for _, s := range c.members {
 					s.open()
 					c.run(gap)
 				}
-				for _, s := range c.seats {
+				for _, s := range c.members {
 					s.apply(put(fmt.Sprint("by ", s.id), 0))
 				}
 				if gap == 0 && c.now() > 3*time.Second {
 					t.Errorf("%d members that start together serve after %v", n, c.now())
 				}
-				for _, s := range c.seats {
+				for _, s := range c.members {
 					if s.failed != nil {
 						t.Errorf("member %d of %d, started %v apart, failed: %v", s.id, n, gap, s.failed)
 					}
@@ -88,14 +89,14 @@ func TestNewborn_FoundersStartInAnyOrder(t *testing.T) {
 }
 
 // A minority that never comes does not keep the others from founding the cluster, and a minority alone founds nothing.
-func TestNewborn_AMajorityFounds(t *testing.T) {
+func TestUninitialized_AMajorityBootstraps(t *testing.T) {
 	for _, n := range []int{2, 3, 4, 5} {
 		c := newSeats(t, n, nil)
-		for _, s := range c.seats[:n/2] {
+		for _, s := range c.members[:n/2] {
 			s.open()
 		}
 		c.run(time.Minute)
-		for _, s := range c.seats[:n/2] {
+		for _, s := range c.members[:n/2] {
 			if !s.newlyBorn() || s.failed != nil {
 				t.Fatalf("%d of %d members have founded a cluster", n/2, n)
 			}
@@ -103,22 +104,22 @@ func TestNewborn_AMajorityFounds(t *testing.T) {
 				t.Errorf("in a minute of waiting it warned %d times: %q", got, s.lines[port.Warn])
 			}
 		}
-		c.seats[n/2].open()
-		c.seats[0].apply(put("a", 0))
+		c.members[n/2].open()
+		c.members[0].apply(put("a", 0))
 	}
 }
 
-// A newborn takes no part in raft, whatever it is sent.
-func TestNewborn_IsSilentUntilItIsDecided(t *testing.T) {
+// An uninitialized member takes no part in raft, whatever it is sent.
+func TestUninitialized_IsSilentUntilItIsDecided(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	c.seat(1).open()
-	c.seat(2).open()
+	c.testMember(1).open()
+	c.testMember(2).open()
 	c.elect(1)
-	late := c.seat(3)
+	late := c.testMember(3)
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		kind := wire.Kind(payload)
 		if from == 3 && kind != wire.KindProbe && kind != wire.KindProbeResp {
-			t.Errorf("a newborn sends a message of kind %s", MessageKind(payload))
+			t.Errorf("an uninitialized member sends a message of kind %s", wire.MessageKind(payload))
 		}
 		return to == 3 && kind == wire.KindProbeResp // nobody answers
 	}
@@ -133,7 +134,7 @@ func TestNewborn_IsSilentUntilItIsDecided(t *testing.T) {
 	c.until("it is decided", func() bool { return !late.newlyBorn() })
 }
 
-func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
+func TestUninitialized_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	var answers []func()
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
@@ -143,7 +144,7 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 		}
 		return false
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.open()
 	}
 	l := c.elect(1)
@@ -151,7 +152,7 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	if len(answers) < 2 {
 		t.Fatalf("member 3 got %d answers", len(answers))
 	}
-	wiped := c.seat(3)
+	wiped := c.testMember(3)
 	wiped.wipe()
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return to == 3 }
 	wiped.open()
@@ -164,11 +165,12 @@ func TestNewborn_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	}
 }
 
-// isAnswered has members, from first on, answer a newborn again and again for three seconds.
-func (s *seat) isAnswered(first port.MemberID, answers ...membership.ProbeResp) {
+// isAnswered has members, from first on, answer an uninitialized member again and again for three
+// seconds.
+func (s *testMember) isAnswered(first port.MemberID, answers ...membership.ProbeResp) {
 	for range 30 {
 		for i, a := range answers {
-			a.Life = s.member.env.Config().Life
+			a.RunID = s.member.env.Config().RunID
 			s.receive(first+port.MemberID(i), a.Encode())
 		}
 		s.c.run(100 * time.Millisecond)
@@ -177,17 +179,17 @@ func (s *seat) isAnswered(first port.MemberID, answers ...membership.ProbeResp) 
 
 // What would have raft panic ends the member, with words for people.
 func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
-	send := func(c *cluster, to *seat, msg *raftpb.Message) {
+	send := func(c *cluster, to *testMember, msg *raftpb.Message) {
 		msg.To = new(uint64(to.id))
 		to.receive(port.MemberID(msg.GetFrom()), wire.EncodeRaft(msg))
 	}
-	for name, x := range map[string]func(c *cluster, l, f *seat) *seat{
-		"a heartbeat commits what was never here": func(c *cluster, l, f *seat) *seat {
+	for name, x := range map[string]func(c *cluster, l, f *testMember) *testMember{
+		"a heartbeat commits what was never here": func(c *cluster, l, f *testMember) *testMember {
 			mark.Named("a heartbeat shows that a member has lost acknowledged entries").Expect(c.t)
 			send(c, f, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(l.id)), Term: new(l.member.env.Term()), Commit: new(uint64(1000))})
 			return f
 		},
-		"raft gives up": func(c *cluster, l, f *seat) *seat {
+		"raft gives up": func(c *cluster, l, f *testMember) *testMember {
 			mark.Named("Raft panics on a message because data was lost").Expect(c.t)
 			at := f.member.log.LastIndex()
 			for i := range uint64(2) { // the second one replaces what the first one has committed
@@ -202,19 +204,19 @@ func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 			l := c.elect(1)
 			l.apply(put("a", 0))
 			c.run(time.Second)
-			ended := x(c, l, c.seat(2))
-			if !errors.Is(ended.failed, ErrDataLost) {
+			ended := x(c, l, c.testMember(2))
+			if !errors.Is(ended.failed, core.ErrDataLost) {
 				t.Fatalf("failed with %v", ended.failed)
 			}
 			ownDisk := name == "a heartbeat commits what was never here"
-			if errors.Is(ended.failed, ErrStaleData) != ownDisk {
+			if errors.Is(ended.failed, core.ErrStaleData) != ownDisk {
 				t.Errorf("the evidence is against its own disk: %t, but it says: %v", ownDisk, ended.failed)
 			}
 			if !strings.Contains(ended.failed.Error(), "put the right data directory back") {
 				t.Error("it does not say what to do")
 			}
 			c.run(10 * time.Second)
-			for _, s := range c.seats {
+			for _, s := range c.members {
 				if s != ended {
 					s.apply(put("b", 0)) // the others go on
 				}
@@ -236,14 +238,14 @@ func TestMember_DropsAHeartbeatAnswerThatIsTooShort(t *testing.T) {
 
 // With only some of the initial members, a late one could elect itself.
 func TestBootstrap_ALateMemberAppliesAllOrNone(t *testing.T) {
-	c := newSeats(t, 3, func(c *Config) {
+	c := newSeats(t, 3, func(c *core.Config) {
 		c.Limits.AppendBytes = 1
-		c.Limits.AppendsUnderWayBytes = 1
+		c.Limits.AppendsInFlightBytes = 1
 	})
-	c.seat(2).open()
-	c.seat(3).open()
+	c.testMember(2).open()
+	c.testMember(3).open()
 	c.leader().apply(put("k", 0))
-	late := c.seat(1)
+	late := c.testMember(1)
 	late.open()
 	c.until("the late member has caught up", func() bool {
 		if n := len(late.member.machine.Published().Members()); n != 0 && n != 3 {

@@ -7,24 +7,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/node/storage/transfer"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // keepLittle has a member keep next to nothing of the log that it does not need itself.
-func keepLittle(c *Config) {
+func keepLittle(c *core.Config) {
 	c.CatchUpEntries, c.CatchUpBytes, c.RetainBytes, c.SnapshotEntries, c.SegmentBytes = 2, 1, 1, 5, 4096
 }
 
 // keepOnDisk has a member keep next to nothing of the log in memory, and much on the disk.
-func keepOnDisk(c *Config) {
+func keepOnDisk(c *core.Config) {
 	keepLittle(c)
 	c.RetainBytes = 1 << 20
 }
 
 // level says that two members have applied the same.
-func level(a, b *seat) func() bool {
+func level(a, b *testMember) func() bool {
 	return func() bool {
 		x, _ := a.member.machine.Applied()
 		y, _ := b.member.machine.Applied()
@@ -47,7 +48,7 @@ func (c *cluster) countSnapshots() *int {
 	return &n
 }
 
-func (s *seat) fill(n int) {
+func (s *testMember) fill(n int) {
 	s.c.t.Helper()
 	for i := range n {
 		s.apply(put(fmt.Sprint("key", i%7, strings.Repeat("x", 100)), 0))
@@ -57,7 +58,7 @@ func (s *seat) fill(n int) {
 // A follower that lacks more than memory holds gets it from the segments, though snapshots were taken meanwhile.
 func TestCatchUp_FromTheSegments(t *testing.T) {
 	c := newCluster(t, 3, keepOnDisk)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	l.fill(10)
 	sent := c.countSnapshots()
 	f.cut = true
@@ -83,7 +84,7 @@ func TestCatchUp_FromTheSegments(t *testing.T) {
 // What gets lost on the way is sent again.
 func TestCatchUp_OverALossyNetwork(t *testing.T) {
 	c := newCluster(t, 3, keepOnDisk)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	l.fill(10)
 	f.cut = true
 	l.fill(300)
@@ -108,7 +109,7 @@ func TestCatchUp_FromAnotherLeader(t *testing.T) {
 	for range 5 {
 		f.propose(put("lost", 0))
 	}
-	f.turn(func() { f.member.Propose(Rank{}, put("lost", 0), func(Applied, error) {}) })
+	f.turn(func() { f.member.Propose(core.Priority{}, put("lost", 0), func(core.Applied, error) {}) })
 	c.run(50 * time.Millisecond)
 	l := c.elect(1)
 	l.fill(200)
@@ -127,11 +128,11 @@ func TestCatchUp_FromAnotherLeader(t *testing.T) {
 
 // While a snapshot travels, and until its receiver is level, the entries after it stay, whatever the bounds say: a second is not needed.
 func TestCatchUp_OneSnapshotIsEnough(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.ChunkBytes = 100
 	})
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	for i := range 100 {
 		l.apply(put(fmt.Sprint("key", i), 0))
 	}
@@ -142,16 +143,16 @@ func TestCatchUp_OneSnapshotIsEnough(t *testing.T) {
 	sent := c.countSnapshots()
 	f.cut = false
 	writes, stop := 0, false
-	var write func(Applied, error)
-	write = func(Applied, error) {
+	var write func(core.Applied, error)
+	write = func(core.Applied, error) {
 		if writes++; stop {
 			return
 		}
-		l.member.Propose(Rank{}, put(fmt.Sprint("key", writes%7, strings.Repeat("x", 100)), 0), write)
+		l.member.Propose(core.Priority{}, put(fmt.Sprint("key", writes%7, strings.Repeat("x", 100)), 0), write)
 	}
 	l.turn(func() {
 		for range 10 {
-			write(Applied{}, nil)
+			write(core.Applied{}, nil)
 		}
 	})
 	c.until("a snapshot is sent", func() bool { return *sent > 0 })
@@ -177,27 +178,27 @@ func TestCatchUp_OneSnapshotIsEnough(t *testing.T) {
 
 // Where the disk gives the old entries up, or they are damaged, a snapshot does it.
 func TestCatchUp_FallsBackToASnapshot(t *testing.T) {
-	oldestSegments := func(l *seat) []string {
+	oldestSegments := func(l *testMember) []string {
 		names, _ := l.disk.List()
 		isSegment := func(name string) bool { return strings.HasPrefix(name, "wal-") }
 		return names[slices.IndexFunc(names, isSegment):][:2]
 	}
-	for name, spoil := range map[string]func(l *seat){
-		"no room": func(l *seat) { l.disk.Spare = 1 },
-		"damaged": func(l *seat) {
+	for name, spoil := range map[string]func(l *testMember){
+		"no room": func(l *testMember) { l.disk.Spare = 1 },
+		"damaged": func(l *testMember) {
 			for _, name := range oldestSegments(l) {
 				clear(l.disk.Content(name)[200:])
 			}
 		},
-		"I/O error": func(l *seat) {
+		"I/O error": func(l *testMember) {
 			for _, name := range oldestSegments(l) {
-				l.disk.Spoil(name, 200)
+				l.disk.MakeUnreadable(name, 200)
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, keepOnDisk)
-			l, f := c.elect(1), c.seat(3)
+			l, f := c.elect(1), c.testMember(3)
 			l.fill(10)
 			f.cut = true
 			l.fill(200)
@@ -216,7 +217,7 @@ func TestCatchUp_FallsBackToASnapshot(t *testing.T) {
 // Damage in the oldest segments is no reason to send a snapshot to a follower that lacks newer entries only.
 func TestCatchUp_DamageConcernsWhoLacksThatOnly(t *testing.T) {
 	c := newCluster(t, 5, keepOnDisk)
-	l, far, near := c.elect(1), c.seat(4), c.seat(5)
+	l, far, near := c.elect(1), c.testMember(4), c.testMember(5)
 	l.fill(10)
 	far.cut = true
 	l.fill(200)
@@ -244,14 +245,14 @@ func TestCatchUp_DamageConcernsWhoLacksThatOnly(t *testing.T) {
 // A leader that was started anew has what its segments held before, and does not send a snapshot for it.
 func TestCatchUp_FromALeaderThatRestarted(t *testing.T) {
 	c := newCluster(t, 3, keepOnDisk)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	l.fill(80) // past the first segment, which has entries of other terms
 	f.cut = true
 	l.fill(300)
-	for _, s := range c.seats[:2] {
+	for _, s := range c.members[:2] {
 		s.kill()
 	}
-	for _, s := range c.seats[:2] {
+	for _, s := range c.members[:2] {
 		s.open()
 	}
 	l = c.leader()

@@ -14,38 +14,42 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/internal/request"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
+	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // cluster is a few members in a simulated world, in which a test decides who hears whom, and when
 // time passes. Nothing there is left to chance.
 type cluster struct {
-	t      *testing.T
-	config Config
-	world  *world.World
-	seats  []*seat
-	lives  uint64        // of all seats
-	bucket *world.Bucket // for backups; nil: there are none
+	t       *testing.T
+	config  core.Config
+	world   *world.World
+	members []*testMember
+	lives   uint64        // of all members
+	bucket  *world.Bucket // for backups; nil: there are none
 	// lose says whether a message is lost; nil: none is. It may keep a copy of it.
 	lose func(from, to port.MemberID, payload []byte) bool
 }
 
-// seat is a member's place, over its lives. It is the member's observer, too, and stands
+// testMember is a member across its restarts. It is the member's observer, too, and stands
 // between it and its host.
-type seat struct {
-	recipients uint64 // see BackupPorts
+type testMember struct {
+	recipients uint64 // see Config
 
-	Ignore
+	core.NopObserver
 	c    *cluster
 	id   port.MemberID
 	host *world.Host
-	*world.Door
+	*world.NetworkPort
 	lanes [6]*world.Lane
 	disk  *world.Disk
 	// refused, unless nil, is why the disk takes no snapshot, and unsynced why it can't sync files of
@@ -65,14 +69,14 @@ type seat struct {
 	formats port.Formats   // as its member says
 	peers   []port.Peer    // as its member says
 	// joins are the members that it is told of, if it was added to a running cluster.
-	joins   []Peer
-	opened  bool // the disk has a beginning of its own
-	entries []entry
-	deaf    bool // takes no note of entries
-	failed  error
-	lines   map[port.Level][]string // logged
-	damaged []string                // the files that were found damaged while the member ran
-	mended  []string                // those of them that were mended
+	joins    []core.Peer
+	opened   bool // the disk has a beginning of its own
+	entries  []entry
+	deaf     bool // takes no note of entries
+	failed   error
+	lines    map[port.Level][]string // logged
+	damaged  []string                // the files that were found damaged while the member ran
+	repaired []string                // those of them that were repaired
 	// snapshotsSent counts those for followers. snapshotArrived, unless nil, is called as the member
 	// hears that one is there.
 	snapshotsSent   int
@@ -82,7 +86,7 @@ type seat struct {
 // entry is a committed entry as a member told its observer.
 type entry struct {
 	index, term uint64
-	batch       *statemachine.Envelope // nil: none
+	batch       *logentry.Proposal // nil: none
 }
 
 const (
@@ -91,23 +95,23 @@ const (
 )
 
 // newCluster opens n members with the ids 1 to n.
-func newCluster(t *testing.T, n int, change func(*Config)) *cluster {
+func newCluster(t *testing.T, n int, change func(*core.Config)) *cluster {
 	t.Helper()
 	c := newSeats(t, n, change)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.open()
 	}
 	return c
 }
 
 // newSeats makes places for n members with the ids 1 to n; none of them is opened.
-func newSeats(t *testing.T, n int, change func(*Config)) *cluster {
+func newSeats(t *testing.T, n int, change func(*core.Config)) *cluster {
 	t.Helper()
 	// Raft draws its election timeouts from there. Tests of this package do not run in parallel.
 	reader := rand.Reader
 	t.Cleanup(func() { rand.Reader = reader })
 	rand.Reader = io.Reader(mathrand.NewChaCha8([32]byte{1}))
-	c := &cluster{t: t, config: Config{ClusterID: 1, SegmentBytes: 1 << 20}, world: world.New(1, nil)}
+	c := &cluster{t: t, config: core.Config{ClusterID: 1, SegmentBytes: 1 << 20}, world: world.New(1, nil)}
 	c.world.Punctual()
 	for i := range n {
 		id := port.MemberID(i + 1)
@@ -117,19 +121,19 @@ func newSeats(t *testing.T, n int, change func(*Config)) *cluster {
 		change(&c.config)
 	}
 	for _, p := range c.config.Bootstrap {
-		c.newSeat(p.ID)
+		c.newMember(p.ID)
 	}
 	return c
 }
 
-func (c *cluster) newSeat(id port.MemberID) *seat {
-	s := &seat{c: c, id: id, host: c.world.AddHost(id, 0), disk: world.NewDisk()}
-	c.world.Net().SetWeather(world.Weather{DelayLeast: hop, DelayMost: hop})
-	c.seats = append(c.seats, s)
+func (c *cluster) newMember(id port.MemberID) *testMember {
+	s := &testMember{c: c, id: id, host: c.world.AddHost(id, 0), disk: world.NewDisk()}
+	c.world.Net().SetConditions(world.LinkConditions{MinDelay: hop, MaxDelay: hop})
+	c.members = append(c.members, s)
 	return s
 }
 
-func (s *seat) open() {
+func (s *testMember) open() {
 	s.c.t.Helper()
 	if err := s.tryOpen(); err != nil {
 		s.c.t.Fatalf("member %d: %v", s.id, err)
@@ -137,7 +141,7 @@ func (s *seat) open() {
 }
 
 // config is what the member is told.
-func (s *seat) config() Config {
+func (s *testMember) config() core.Config {
 	config := s.c.config
 	config.ID, config.KnownFormat = s.id, cmp.Or(s.known, config.KnownFormat)
 	if len(s.joins) > 0 {
@@ -149,41 +153,41 @@ func (s *seat) config() Config {
 	return config
 }
 
-func (s *seat) ports() Ports {
+func (s *testMember) ports() Ports {
 	return Ports{
 		Clock: s.host.Clock(), Calendar: s, Network: s, Logger: s, Observer: s,
 		WALDisk: picky{s.disk, s}, SnapshotDisk: picky{s.disk, s},
-		WALLane: s.lanes[0], SnapshotLane: s.lanes[1], ReachLane: s.lanes[2],
+		WALLane: s.lanes[0], SnapshotLane: s.lanes[1], WatermarkLane: s.lanes[2],
 		HistoryLane: s.lanes[3], ScrubLane: s.lanes[4], ValueLane: s.lanes[5],
 	}
 }
 
 // tryOpen opens the member, or says why it does not start.
-func (s *seat) tryOpen() error {
+func (s *testMember) tryOpen() error {
 	s.host.Begin()
-	s.Door = s.host.Network()
+	s.NetworkPort = s.host.Network()
 	for i := range s.lanes {
 		s.lanes[i] = s.host.Lane(work, work)
 	}
 	config := s.config()
 	s.c.lives++
-	config.Life = s.c.lives
+	config.RunID = s.c.lives
 	ports := s.ports()
 	if s.memoryLimit != nil {
-		ports.Space = &SpacePorts{Lane: ports.ReachLane, MemoryLimit: s.memoryLimit}
+		ports.Space = &quota.SpacePorts{Lane: ports.WatermarkLane, MemoryLimit: s.memoryLimit}
 	}
 	if s.walFree > 0 {
 		ports.WALDisk = smallDisk{ports.WALDisk, s.walFree}
 	}
 	if b := s.c.bucket; b != nil {
-		ports.Backup = &BackupPorts{Bucket: b, ListLane: b.Lane(s.host, "listings"),
+		ports.Backup = &backup.Config{Bucket: b, ListLane: b.Lane(s.host, "listings"),
 			Recipients: s.recipients,
-			LogLane:    b.Lane(s.host, "log"), BaseLane: b.Lane(s.host, "bases"),
+			LogLane:    b.Lane(s.host, "log"), FullBackupLane: b.Lane(s.host, "bases"),
 			NewHistory: func() string { return fmt.Sprint("at", int64(s.c.now())) }}
 	}
 	m, err := Open(config, ports)
 	if err != nil {
-		s.host.Leave()
+		s.host.Exit()
 		return err
 	}
 	s.member, s.failed, s.opened = m, nil, true
@@ -193,25 +197,25 @@ func (s *seat) tryOpen() error {
 }
 
 // kill ends the member's life; what it has written stays.
-func (s *seat) kill() {
+func (s *testMember) kill() {
 	s.member = nil
-	s.host.Leave()
+	s.host.Exit()
 	s.disk = s.disk.Clone()
 }
 
 // wipe ends the member's life and empties its disk. It returns the disk that it had.
-func (s *seat) wipe() *world.Disk {
+func (s *testMember) wipe() *world.Disk {
 	s.kill()
 	old := s.disk
 	s.disk, s.opened = world.NewDisk(), false
 	return old
 }
 
-func (c *cluster) seat(id port.MemberID) *seat { return c.seats[id-1] }
+func (c *cluster) testMember(id port.MemberID) *testMember { return c.members[id-1] }
 
-// addSeat makes a place for a member that joins the cluster. It is told of those who were there before it.
-func (c *cluster) addSeat() *seat {
-	s := c.newSeat(port.MemberID(len(c.seats) + 1))
+// addMember makes a place for a member that joins the cluster. It is told of those who were there before it.
+func (c *cluster) addMember() *testMember {
+	s := c.newMember(port.MemberID(len(c.members) + 1))
 	for id := range s.id - 1 {
 		s.joins = append(s.joins, c.peer(id+1))
 	}
@@ -219,19 +223,19 @@ func (c *cluster) addSeat() *seat {
 }
 
 // peer is a member as others are told of it.
-func (c *cluster) peer(id port.MemberID) Peer {
-	return Peer{ID: id, Name: fmt.Sprint(id), PeerURLs: []string{fmt.Sprintf("http://%d", id)}}
+func (c *cluster) peer(id port.MemberID) core.Peer {
+	return core.Peer{ID: id, Name: fmt.Sprint(id), PeerURLs: []string{fmt.Sprintf("http://%d", id)}}
 }
 
 // process is a member as its host runs it.
 type process struct {
 	*Member
-	seat *seat
+	testMember *testMember
 }
 
 // Receive implements world.Process.
 func (p process) Receive(from port.MemberID, payload []byte) {
-	if !p.seat.cut && p.env.Err() == nil {
+	if !p.testMember.cut && p.env.Err() == nil {
 		p.Member.Receive(from, payload)
 	}
 }
@@ -239,13 +243,13 @@ func (p process) Receive(from port.MemberID, payload []byte) {
 // EndTurn implements world.Process.
 func (p process) EndTurn() {
 	if err := p.CheckCalls(); err != nil {
-		p.seat.c.t.Fatalf("member %d: %v", p.seat.id, err)
+		p.testMember.c.t.Fatalf("member %d: %v", p.testMember.id, err)
 	}
 	p.Member.EndTurn()
 }
 
 // turn runs do as one of the member's turns, now.
-func (s *seat) turn(do func()) {
+func (s *testMember) turn(do func()) {
 	s.c.rewire()
 	do()
 	process{s.member, s}.EndTurn()
@@ -253,7 +257,7 @@ func (s *seat) turn(do func()) {
 
 // rewire hands the ports that a test has replaced on to the members' layers.
 func (c *cluster) rewire() {
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if s.member != nil {
 			s.member.splitPorts()
 		}
@@ -268,13 +272,13 @@ func (v fixedVerdict) LowOnMemory() bool { return v.memory }
 func (v fixedVerdict) KeepsAlarm() bool  { return v.space }
 
 // damagedValues counts the values that the member wants from its peers.
-func (s *seat) damagedValues() int {
+func (s *testMember) damagedValues() int {
 	damaged, _ := s.member.valueRepair.Outstanding()
 	return damaged
 }
 
 // stall has the work that the member's lanes begin from now on take so much longer.
-func (s *seat) stall(d time.Duration) {
+func (s *testMember) stall(d time.Duration) {
 	for _, l := range s.lanes {
 		l.SetWait(work + d)
 	}
@@ -301,9 +305,9 @@ func (c *cluster) until(what string, so func() bool) {
 }
 
 // elect makes a member the leader, and waits until it has applied an entry of its term.
-func (c *cluster) elect(id port.MemberID) *seat {
+func (c *cluster) elect(id port.MemberID) *testMember {
 	c.t.Helper()
-	s, old := c.seat(id), c.leader()
+	s, old := c.testMember(id), c.leader()
 	if old != s {
 		old.turn(func() { old.member.raft.TransferLeader(uint64(id)) })
 	}
@@ -312,15 +316,15 @@ func (c *cluster) elect(id port.MemberID) *seat {
 }
 
 // leads says that the member leads and keeps the deadlines of leases.
-func (s *seat) leads() bool {
-	return s.member != nil && s.member.env.Role() == Leader && s.member.leaseLeader.Active()
+func (s *testMember) leads() bool {
+	return s.member != nil && s.member.env.Role() == core.Leader && s.member.leaseLeader.Active()
 }
 
 // leader waits for a leader that is not cut off, and returns it.
-func (c *cluster) leader() (l *seat) {
+func (c *cluster) leader() (l *testMember) {
 	c.t.Helper()
 	c.until("there is a leader", func() bool {
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			if s.leads() && !s.cut && !s.host.Paused() {
 				l = s
 			}
@@ -345,14 +349,14 @@ func (o *outcome[T]) is(c *cluster) func(T, error) {
 func (o *outcome[T]) come() bool { return o.times > 0 }
 
 // propose begins a proposal.
-func (s *seat) propose(r *pb.InternalRaftRequest) *outcome[Applied] {
-	o := &outcome[Applied]{}
-	s.turn(func() { s.member.Propose(Rank{}, r, o.is(s.c)) })
+func (s *testMember) propose(r *pb.InternalRaftRequest) *outcome[core.Applied] {
+	o := &outcome[core.Applied]{}
+	s.turn(func() { s.member.Propose(core.Priority{}, r, o.is(s.c)) })
 	return o
 }
 
 // apply makes a proposal and waits until it is applied.
-func (s *seat) apply(r *pb.InternalRaftRequest) Applied {
+func (s *testMember) apply(r *pb.InternalRaftRequest) core.Applied {
 	s.c.t.Helper()
 	o := s.propose(r)
 	s.c.until("a proposal is applied", o.come)
@@ -362,15 +366,15 @@ func (s *seat) apply(r *pb.InternalRaftRequest) Applied {
 	return o.value
 }
 
-func (s *seat) renew(id int64) *outcome[int64] {
+func (s *testMember) renew(id int64) *outcome[int64] {
 	o := &outcome[int64]{}
 	s.turn(func() { s.member.Renew(id, o.is(s.c)) })
 	return o
 }
 
-func (s *seat) timeToLive(id int64) LeaseTTL {
+func (s *testMember) timeToLive(id int64) lease.TTL {
 	s.c.t.Helper()
-	o := &outcome[LeaseTTL]{}
+	o := &outcome[lease.TTL]{}
 	s.turn(func() { s.member.TimeToLive(id, o.is(s.c)) })
 	s.c.until("the time of a lease is told", o.come)
 	if o.err != nil {
@@ -380,12 +384,12 @@ func (s *seat) timeToLive(id int64) LeaseTTL {
 }
 
 // has says whether the member's published state holds a lease.
-func (s *seat) has(id int64) bool {
+func (s *testMember) has(id int64) bool {
 	_, ok := s.lease(id)
 	return ok
 }
 
-func (s *seat) lease(id int64) (statemachine.Lease, bool) {
+func (s *testMember) lease(id int64) (logentry.Lease, bool) {
 	return s.member.views.Published().Lease(id)
 }
 
@@ -402,12 +406,12 @@ func put(key string, lease int64) *pb.InternalRaftRequest {
 }
 
 // Send implements port.Network.
-func (s *seat) Send(to port.MemberID, _ port.Class, payload []byte) {
+func (s *testMember) Send(to port.MemberID, _ port.Class, payload []byte) {
 	c := s.c
-	if int(to) > len(c.seats) {
+	if int(to) > len(c.members) {
 		return // it was added, and is not there yet
 	}
-	if c.lose != nil && c.lose(s.id, to, payload) || s.cut || c.seat(to).cut || c.seat(to).member == nil {
+	if c.lose != nil && c.lose(s.id, to, payload) || s.cut || c.testMember(to).cut || c.testMember(to).member == nil {
 		return
 	}
 	c.deliver(s.id, to, payload)
@@ -415,31 +419,31 @@ func (s *seat) Send(to port.MemberID, _ port.Class, payload []byte) {
 
 // deliver has a message arrive.
 func (c *cluster) deliver(from, to port.MemberID, payload []byte) {
-	c.seat(from).Door.Send(to, port.Normal, payload)
+	c.testMember(from).NetworkPort.Send(to, port.Normal, payload)
 }
 
 // SetFormats implements port.Network.
-func (s *seat) SetFormats(f port.Formats) {
+func (s *testMember) SetFormats(f port.Formats) {
 	s.formats = f
-	s.Door.SetFormats(f)
+	s.NetworkPort.SetFormats(f)
 }
 
 // SetPeers implements port.Network.
-func (s *seat) SetPeers(peers []port.Peer) {
+func (s *testMember) SetPeers(peers []port.Peer) {
 	s.peers = peers
-	s.Door.SetPeers(peers)
+	s.NetworkPort.SetPeers(peers)
 }
 
 // ConnectedFor implements port.Network.
-func (s *seat) ConnectedFor(id port.MemberID) time.Duration {
-	if s.Door.ConnectedFor(id) == 0 || s.cut || s.c.seat(id).cut {
+func (s *testMember) ConnectedFor(id port.MemberID) time.Duration {
+	if s.NetworkPort.ConnectedFor(id) == 0 || s.cut || s.c.testMember(id).cut {
 		return 0
 	}
 	return time.Hour
 }
 
 // Log implements port.Logger.
-func (s *seat) Log(level port.Level, msg string, _ ...any) {
+func (s *testMember) Log(level port.Level, msg string, _ ...any) {
 	if s.lines == nil {
 		s.lines = make(map[port.Level][]string)
 	}
@@ -447,45 +451,45 @@ func (s *seat) Log(level port.Level, msg string, _ ...any) {
 }
 
 // Damaged implements Observer.
-func (s *seat) Damaged(file string, _ int64, mended bool) {
-	if mended {
-		s.mended = append(s.mended, file)
+func (s *testMember) Damaged(file string, _ int64, repaired bool) {
+	if repaired {
+		s.repaired = append(s.repaired, file)
 	} else {
 		s.damaged = append(s.damaged, file)
 	}
 }
 
 // Committed implements Observer.
-func (s *seat) Committed(committed LogEntry) {
+func (s *testMember) Committed(committed core.LogEntry) {
 	if s.deaf {
 		return
 	}
 	e := entry{index: committed.Index, term: committed.Term}
-	if b, err := statemachine.Decode(committed.Data, format.Newest); err == nil {
+	if b, err := logentry.Decode(committed.Data, format.Newest); err == nil {
 		e.batch = b
 	}
 	s.entries = append(s.entries, e)
 }
 
 // CatchingUp implements Observer.
-func (s *seat) CatchingUp(_ port.MemberID, snapshot bool) {
+func (s *testMember) CatchingUp(_ port.MemberID, snapshot bool) {
 	if snapshot {
 		s.snapshotsSent++
 	}
 }
 
 // SnapshotSent implements Observer.
-func (s *seat) SnapshotSent(_ port.MemberID, there bool) {
+func (s *testMember) SnapshotSent(_ port.MemberID, there bool) {
 	if there && s.snapshotArrived != nil {
 		s.snapshotArrived()
 	}
 }
 
 // Failed implements Observer.
-func (s *seat) Failed(err error) { s.failed = err }
+func (s *testMember) Failed(err error) { s.failed = err }
 
 // revokes returns the committed entries, as this member saw them, that end a lease.
-func (s *seat) revokes(id int64) (found []entry) {
+func (s *testMember) revokes(id int64) (found []entry) {
 	for _, e := range s.entries {
 		if e.batch != nil && slices.Contains(request.RevokedLeases(e.batch.Requests), id) {
 			found = append(found, e)
@@ -501,7 +505,7 @@ func isAppend(payload []byte) bool {
 }
 
 // receive hands the member a message, as if a member of its history had sent it.
-func (s *seat) receive(from port.MemberID, payload []byte) {
+func (s *testMember) receive(from port.MemberID, payload []byte) {
 	if history := s.member.Status().HistoryID; history != 0 {
 		payload = wire.Seal(payload, history)
 	}
@@ -509,11 +513,11 @@ func (s *seat) receive(from port.MemberID, payload []byte) {
 }
 
 // counts waits until the member counts towards the quorum, as the leader sees it.
-func (s *seat) counts() {
+func (s *testMember) counts() {
 	s.c.t.Helper()
 	l := s.c.leader()
 	s.c.until("it counts", func() bool { return slices.Contains(l.voters(), uint64(s.id)) })
 }
 
 // format12 makes all members builds before format 13.
-func format12(c *Config) { c.KnownFormat = format.Shadows }
+func format12(c *core.Config) { c.KnownFormat = format.Shadows }

@@ -9,31 +9,32 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 const smallFile = 16 << 10
 
 // smallFiles has values leave the memory at once, and no snapshot be due by the log.
-func smallFiles(c *Config) {
+func smallFiles(c *core.Config) {
 	c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 100, 1, smallFile
 }
 
 // bytesOf is what the files take whose names begin so.
-func (s *seat) bytesOf(prefix string) (bytes int64) {
+func (s *testMember) bytesOf(prefix string) (bytes int64) {
 	for _, name := range s.names(prefix) {
 		bytes += int64(len(s.disk.Content(name)))
 	}
 	return bytes
 }
 
-// saves counts the snapshots that the seat's members have taken.
-func (s *seat) saves() (n int) {
+// saves counts the snapshots that the member has taken over all its runs.
+func (s *testMember) saves() (n int) {
 	for _, line := range s.lines[port.Info] {
 		if line == "saved snapshot" {
 			n++
@@ -43,7 +44,7 @@ func (s *seat) saves() (n int) {
 }
 
 // putLarge gives n keys values of 1,000 bytes, which differ in each round.
-func (s *seat) putLarge(round, n int) {
+func (s *testMember) putLarge(round, n int) {
 	s.c.t.Helper()
 	for i := range n {
 		s.apply(putValue(fmt.Sprintf("k%04d", i), incompressible(round*n+i, 1000)))
@@ -51,28 +52,28 @@ func (s *seat) putLarge(round, n int) {
 }
 
 // save has the member take a snapshot.
-func (s *seat) save() {
+func (s *testMember) save() {
 	s.c.run(time.Second)
 	s.turn(s.member.storage.RenewSnapshot)
 	s.c.run(time.Second)
 }
 
 // deleteFrom deletes the keys of putLarge from one on, and compacts.
-func (s *seat) deleteFrom(i int) {
+func (s *testMember) deleteFrom(i int) {
 	s.c.t.Helper()
 	s.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: fmt.Appendf(nil, "k%04d", i), RangeEnd: []byte("l")}})
 	s.apply(compact(s.member.machine.Revision(), false))
 }
 
 // checkSnapshots reads all snapshots on the disk, and all values that they name.
-func (s *seat) checkSnapshots() {
+func (s *testMember) checkSnapshots() {
 	s.c.t.Helper()
 	all, err := snapshot.List(s.disk)
 	if err != nil {
 		s.c.t.Fatal(err)
 	}
 	for _, one := range all {
-		mark, outside := wal.SnapshotMark{Index: one.Index, Term: one.Term}, statemachine.Outside{Files: s.member.storage.ValueFiles()}
+		mark, outside := wal.SnapshotMark{Index: one.Index, Term: one.Term}, store.External{Files: s.member.storage.ValueFiles()}
 		machine, _, err := snapshot.LoadWith(s.disk, mark, format.Newest, outside)
 		if err == nil {
 			_, err = machine.Published().ScanHistoryHash()
@@ -88,14 +89,14 @@ func TestCollector_GivesRoomBackAtRest(t *testing.T) {
 	for _, test := range []struct {
 		name       string
 		keys, kept int
-		then       func(*seat)
+		then       func(*testMember)
 	}{
-		{"all is deleted", 200, 0, func(*seat) {}},
-		{"the member is killed", 200, 0, (*seat).reopened},
-		{"a snapshot comes before the values are given up", 200, 0, func(s *seat) { s.turn(s.member.storage.RenewSnapshot) }},
-		{"a little is left in the open file", 12, 2, func(*seat) {}},
-		{"the disk has less room than the log would like", 200, 0, func(s *seat) { s.disk.Spare = 10_000 }},
-		{"so, and a snapshot is due by the log", 200, 0, func(s *seat) { s.disk.Spare, s.member.env.Config().SnapshotEntries = 10_000, 1 }},
+		{"all is deleted", 200, 0, func(*testMember) {}},
+		{"the member is killed", 200, 0, (*testMember).reopened},
+		{"a snapshot comes before the values are given up", 200, 0, func(s *testMember) { s.turn(s.member.storage.RenewSnapshot) }},
+		{"a little is left in the open file", 12, 2, func(*testMember) {}},
+		{"the disk has less room than the log would like", 200, 0, func(s *testMember) { s.disk.Spare = 10_000 }},
+		{"so, and a snapshot is due by the log", 200, 0, func(s *testMember) { s.disk.Spare, s.member.env.Config().SnapshotEntries = 10_000, 1 }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newCluster(t, 1, smallFiles)
@@ -121,7 +122,7 @@ func TestCollector_GivesRoomBackAtRest(t *testing.T) {
 // of each file stay, so that all files have to be cleaned.
 func TestCollector_GetsItsTurnUnderAnyLoad(t *testing.T) {
 	for _, entries := range []uint64{1, 0} {
-		c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SnapshotEntries = entries })
+		c := newCluster(t, 1, func(c *core.Config) { smallFiles(c); c.SnapshotEntries = entries })
 		s, most := c.leader().raised(), int64(0)
 		before := s.saves()
 		s.member.ports.SnapshotLane.(*world.Lane).SetWait(2 * work) // slower than the log
@@ -183,7 +184,7 @@ func TestCollector_AfterASnapshotThatMayBeThere(t *testing.T) {
 }
 
 // churn replaces all values some times, with a snapshot and a compaction after each.
-func (s *seat) churn(rounds int) {
+func (s *testMember) churn(rounds int) {
 	for round := range rounds {
 		s.putLarge(round, 50)
 		s.apply(compact(s.member.machine.Revision(), false))
@@ -193,9 +194,9 @@ func (s *seat) churn(rounds int) {
 
 func TestCollector_CountsTheFilesOfThePast(t *testing.T) {
 	const size = 300_000
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		smallFiles(c)
-		c.RetainLog, c.SegmentBytes, c.RetainBytes, c.CatchUpEntries = Retained{Bytes: size}, smallFile, 1, 1
+		c.RetainLog, c.SegmentBytes, c.RetainBytes, c.CatchUpEntries = core.Retained{Bytes: size}, smallFile, 1, 1
 	})
 	s := c.leader().raised()
 	s.churn(12)
@@ -215,7 +216,7 @@ func TestCollector_RetriesAnUnreadableOldSnapshot(t *testing.T) {
 }
 
 func oldSnapshotsKeepTheirFiles(t *testing.T, failOnce bool) {
-	c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.RetainLog = Retained{For: time.Minute} })
+	c := newCluster(t, 1, func(c *core.Config) { smallFiles(c); c.RetainLog = core.Retained{For: time.Minute} })
 	s := c.leader().raised()
 	s.churn(4)
 	c.run(10 * time.Second)
@@ -245,7 +246,7 @@ func oldSnapshotsKeepTheirFiles(t *testing.T, failOnce bool) {
 
 // Others have filled the disk, and the alarm for space lets no snapshot become due.
 func TestCollector_HasThePastGiveWay(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.RetainLog = Retained{For: time.Hour} })
+	c := newCluster(t, 1, func(c *core.Config) { smallFiles(c); c.RetainLog = core.Retained{For: time.Hour} })
 	s := c.leader().raised()
 	s.churn(4)
 	c.run(10 * time.Second)
@@ -258,7 +259,7 @@ func TestCollector_HasThePastGiveWay(t *testing.T) {
 }
 
 // thinOut deletes three of each five keys of putLarge, and compacts. So all files are to be cleaned.
-func (s *seat) thinOut(n int) {
+func (s *testMember) thinOut(n int) {
 	s.c.t.Helper()
 	for i := 0; i < n; i += 5 {
 		s.apply(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{
@@ -271,13 +272,13 @@ func (s *seat) thinOut(n int) {
 func TestCollector_LeavesRoomForTheSnapshot(t *testing.T) {
 	const keys = 600
 	for _, beside := range []int64{smallFile, 5 * smallFile} {
-		c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SegmentBytes = smallFile })
+		c := newCluster(t, 1, func(c *core.Config) { smallFiles(c); c.SegmentBytes = smallFile })
 		s := c.leader().raised()
 		s.putLarge(0, keys)
 		for i := range 1000 {
 			s.apply(putValue(fmt.Sprint("small", i), incompressible(i, 90)))
 		}
-		s.turn(s.member.Tidy)
+		s.turn(s.member.ReleaseSpace)
 		c.run(10 * time.Second)
 		s.size = s.bytesOf("") + s.bytesOf("snap-") + smallFile + beside
 		s.thinOut(keys)
@@ -292,11 +293,11 @@ func TestCollector_LeavesRoomForTheSnapshot(t *testing.T) {
 // roomy is a disk that says it has much room.
 type roomy struct{ port.Disk }
 
-func (roomy) Room() (int64, error) { return 1 << 40, nil }
+func (roomy) FreeSpace() (int64, error) { return 1 << 40, nil }
 
 // There is room for the copies and for one snapshot and a half.
 func TestCollector_LeavesNoRoomForALogOnAnotherDisk(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { smallFiles(c); c.SegmentBytes = 1 << 20 })
+	c := newCluster(t, 1, func(c *core.Config) { smallFiles(c); c.SegmentBytes = 1 << 20 })
 	s := c.leader().raised()
 	s.member.ports.WALDisk = roomy{s.member.ports.WALDisk}
 	s.putLarge(0, 60)

@@ -6,17 +6,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/integrity"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // withDamagedVersion makes a cluster whose last member has lost the first version of the key "hot",
 // and does not know it yet. Member 1 leads.
-func withDamagedVersion(t *testing.T, members int) (c *cluster, damaged *seat) {
+func withDamagedVersion(t *testing.T, members int) (c *cluster, damaged *testMember) {
 	t.Helper()
-	c = newCluster(t, members, func(c *Config) { c.Limits.ValueMemory = 1 })
-	l, s := c.elect(1).raised(), c.seats[members-1]
+	c = newCluster(t, members, func(c *core.Config) { c.Limits.ValueMemory = 1 })
+	l, s := c.elect(1).raised(), c.members[members-1]
 	l.apply(putValue("hot", fmt.Sprintf("%2000d", 0)))
 	c.until("the value has left the memory", func() bool {
 		return s.member.machine.Revision() == 2 && s.member.machine.ValuesInMemory() == 0
@@ -28,7 +29,7 @@ func withDamagedVersion(t *testing.T, members int) (c *cluster, damaged *seat) {
 }
 
 // findDamage reads all values, as the scrub does.
-func (s *seat) findDamage() {
+func (s *testMember) findDamage() {
 	s.c.t.Helper()
 	if _, err := s.member.machine.Published().CheckValues(0, math.MaxInt64); err == nil {
 		s.c.t.Fatal("no value is damaged")
@@ -37,7 +38,7 @@ func (s *seat) findDamage() {
 }
 
 // compactHot gives "hot" so many versions that links pass over them, and removes all but the last.
-func (s *seat) compactHot() {
+func (s *testMember) compactHot() {
 	s.c.t.Helper()
 	for i := range 500 {
 		s.apply(putValue("hot", fmt.Sprintf("%2000d", i)))
@@ -47,9 +48,9 @@ func (s *seat) compactHot() {
 }
 
 // A member that lags asks for a damaged value which the others have compacted. They say so.
-func TestMending_AsksForACompactedVersion(t *testing.T) {
+func TestValueRepair_AsksForACompactedVersion(t *testing.T) {
 	c, s := withDamagedVersion(t, 3)
-	l := c.seat(1)
+	l := c.testMember(1)
 	s.cut = true
 	l.compactHot()
 	s.findDamage()
@@ -68,7 +69,7 @@ func TestMending_AsksForACompactedVersion(t *testing.T) {
 }
 
 // A member that is alone has lost a value. The key is put again, as its log advises, and compacted.
-func TestMending_EndsWhenTheVersionIsCompacted(t *testing.T) {
+func TestValueRepair_EndsWhenTheVersionIsCompacted(t *testing.T) {
 	c, s := withDamagedVersion(t, 1)
 	s.findDamage()
 	s.compactHot()

@@ -8,10 +8,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/node/storage/transfer"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -20,9 +21,9 @@ func compact(revision int64, physical bool) *pb.InternalRaftRequest {
 }
 
 // fill writes more versions of a key than one step of a compaction looks at, and returns the revision of the last one.
-func fill(s *seat) (revision int64) {
+func fill(s *testMember) (revision int64) {
 	s.c.t.Helper()
-	var last *outcome[Applied]
+	var last *outcome[core.Applied]
 	for range 3 * s.member.env.Config().Limits.CompactEvents {
 		last = s.propose(put("a", 0))
 	}
@@ -96,7 +97,7 @@ func TestMember_StoppingAnswersAPhysicalCompaction(t *testing.T) {
 // same turn: by then the compaction is published.
 func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	l.apply(put("a", 0))
 	l.apply(put("b", 0))
 	c.until("the follower is level", level(l, f))
@@ -121,7 +122,7 @@ func TestMember_AWatchIsAttachedInATurnThatHasApplied(t *testing.T) {
 		old := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(l.id)), To: new(uint64(f.id)), Term: new(uint64(1)),
 			Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: f.member.env.ConfState()}}}
 		f.member.storage.Transfers().Arrived(&transfer.Offer{From: l.id, Message: old}, &transfer.Arrived{Machine: statemachine.New()}, func(bool) {})
-		f.member.Watch().Attach(watch.NewInterest([]byte("c"), nil, func() { heard++ }), 4)
+		f.member.Watch().Attach(watch.NewWatchedRange([]byte("c"), nil, func() { heard++ }), 4)
 	})
 	if applied, _ := f.member.machine.Applied(); applied <= before {
 		t.Fatal("nothing was applied in that turn")

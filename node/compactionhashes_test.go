@@ -7,15 +7,16 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/internal/integrity"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
 )
 
 // Each member remembers what the last ten revisions hashed to before the history was compacted to them, and holds no view for that any longer than it takes.
 func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.leader()
-	var want []PointHash
+	var want []integrity.CompactionHash
 	for i := range integrity.MaxCompactionHashes + 2 {
 		l.apply(put(fmt.Sprint("k", i%5), 0))
 		l.apply(put("other", 0))
@@ -26,22 +27,22 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want = append(want, PointHash{Revision: at, Compacted: compacted, Hash: hash})
+		want = append(want, integrity.CompactionHash{Revision: at, Compacted: compacted, Hash: hash})
 		l.apply(compact(at, false))
 		c.until("all have hashed it", func() bool {
-			for _, s := range c.seats {
+			for _, s := range c.members {
 				status := s.member.Status()
-				if got, known := status.PointHash(at); !known || got != want[i] {
+				if got, known := status.CompactionHash(at); !known || got != want[i] {
 					return false
 				}
 			}
 			return true
 		})
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		status := s.member.Status()
 		for i, p := range want {
-			if got, known := status.PointHash(p.Revision); known != (i >= 2) || known && got != p {
+			if got, known := status.CompactionHash(p.Revision); known != (i >= 2) || known && got != p {
 				t.Errorf("member %d has %v, %t for %v", s.id, got, known, p)
 			}
 		}
@@ -55,10 +56,10 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for _, interval := range []time.Duration{0, time.Second} {
-		c := newSeats(t, 2, func(*Config) {})
-		c.seat(2).open() // the leader's setting counts for it
+		c := newSeats(t, 2, func(*core.Config) {})
+		c.testMember(2).open() // the leader's setting counts for it
 		c.config.CompareHistory = interval
-		c.seat(1).open()
+		c.testMember(1).open()
 		l := c.elect(1).raised()
 		l.putK("v")
 		l.compactsAll()
@@ -75,17 +76,17 @@ func TestPointHashes_ALargeStoreIsHashedOnlyForTheCheck(t *testing.T) {
 		at := l.member.machine.Revision()
 		l.turn(func() {
 			if interval == 0 { // of two compactions in one turn, the last counts
-				l.member.Propose(Rank{}, compact(at-1, false), func(Applied, error) {})
+				l.member.Propose(core.Priority{}, compact(at-1, false), func(core.Applied, error) {})
 			}
-			l.member.Propose(Rank{}, compact(at, false), func(Applied, error) {})
+			l.member.Propose(core.Priority{}, compact(at, false), func(core.Applied, error) {})
 		})
 		c.run(time.Second)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			status := s.member.Status()
-			_, hashed := status.PointHash(at)
-			if hashed != (interval > 0) || (status.Unhashed == at) == hashed {
+			_, hashed := status.CompactionHash(at)
+			if hashed != (interval > 0) || (status.UnhashedRevision == at) == hashed {
 				t.Errorf("member %d, interval %v: hashed %t, skipped %d", s.id, interval, hashed,
-					status.Unhashed)
+					status.UnhashedRevision)
 			}
 		}
 	}

@@ -1,15 +1,16 @@
 package node
 
 import (
+	"github.com/detcd/detcd/node/core"
 	"testing"
 	"time"
 )
 
 // compacted is the revision to which a member's history is compacted, 0 if it is not.
-func (s *seat) compacted() int64 { return max(0, s.member.machine.CompactRevision()) }
+func (s *testMember) compacted() int64 { return max(0, s.member.machine.CompactRevision()) }
 
 // write puts a key each second, for so many seconds, and returns the revision at the end of each.
-func (s *seat) write(seconds int) (revisions []int64) {
+func (s *testMember) write(seconds int) (revisions []int64) {
 	for range seconds {
 		s.apply(put("a", 0))
 		s.c.run(time.Second - s.c.now()%time.Second)
@@ -19,7 +20,7 @@ func (s *seat) write(seconds int) (revisions []int64) {
 }
 
 func TestCompactor_KeepsHistoryByTime(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.History.Time = 10 * time.Second })
+	c := newCluster(t, 3, func(c *core.Config) { c.History.Time = 10 * time.Second })
 	l := c.leader()
 	begin := l.member.machine.Revision()
 	l.write(9)
@@ -43,10 +44,10 @@ func TestCompactor_KeepsHistoryByTime(t *testing.T) {
 
 // The new leader has noted revisions while it followed, so it need not wait.
 func TestCompactor_ANewLeaderGoesOn(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.History.Time = 10 * time.Second })
+	c := newCluster(t, 3, func(c *core.Config) { c.History.Time = 10 * time.Second })
 	l := c.leader()
 	l.write(9)
-	next := c.seat(l.id%3 + 1)
+	next := c.testMember(l.id%3 + 1)
 	l.kill()
 	c.elect(next.id)
 	next.write(4)
@@ -57,7 +58,7 @@ func TestCompactor_ANewLeaderGoesOn(t *testing.T) {
 
 // Of five hours one is compacted at a time, once the first five have passed.
 func TestCompactor_CompactsAtLeastOnceAnInterval(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.History.Time, c.Limits.CompactionInterval = 20*time.Second, 5*time.Second })
+	c := newCluster(t, 1, func(c *core.Config) { c.History.Time, c.Limits.CompactionInterval = 20*time.Second, 5*time.Second })
 	l := c.leader()
 	l.write(18)
 	if l.compacted() != 0 {
@@ -72,7 +73,7 @@ func TestCompactor_CompactsAtLeastOnceAnInterval(t *testing.T) {
 }
 
 func TestCompactor_KeepsANumberOfRevisions(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.History.Revisions, c.Limits.CompactionCheck = 10, 30*time.Second })
+	c := newCluster(t, 1, func(c *core.Config) { c.History.Revisions, c.Limits.CompactionCheck = 10, 30*time.Second })
 	l := c.leader()
 	at := l.write(28)
 	if l.compacted() != 0 {
@@ -85,8 +86,8 @@ func TestCompactor_KeepsANumberOfRevisions(t *testing.T) {
 }
 
 func TestHistory_IsKeptByOneOfTheTwo(t *testing.T) {
-	for _, h := range []History{{Time: -1}, {Revisions: -1}, {Time: time.Hour, Revisions: 1}} {
-		if _, err := (Config{ID: 1, ClusterID: 1, History: h}).WithDefaults(); err == nil {
+	for _, h := range []core.History{{Time: -1}, {Revisions: -1}, {Time: time.Hour, Revisions: 1}} {
+		if _, err := (core.Config{ID: 1, ClusterID: 1, History: h}).WithDefaults(); err == nil {
 			t.Errorf("%+v is taken", h)
 		}
 	}

@@ -10,9 +10,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	noderequest "github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -25,12 +27,12 @@ func rangeIf(from, to string, result pb.Compare_CompareResult, value string) *pb
 }
 
 // putMany puts so many thousands of keys.
-func (s *seat) putMany(thousands int, request func(i int) *pb.InternalRaftRequest) {
+func (s *testMember) putMany(thousands int, request func(i int) *pb.InternalRaftRequest) {
 	for k := range thousands {
-		var last outcome[Applied]
+		var last outcome[core.Applied]
 		s.turn(func() {
 			for j := range 1000 {
-				s.member.Propose(Rank{}, request(k*1000+j), last.is(s.c))
+				s.member.Propose(core.Priority{}, request(k*1000+j), last.is(s.c))
 			}
 		})
 		s.c.until("they are written", func() bool { return last.times == 1000 })
@@ -41,8 +43,8 @@ func (s *seat) putMany(thousands int, request func(i int) *pb.InternalRaftReques
 // A hot key elsewhere gets its copies all the same.
 func TestContested_AnOldContestStarvesNobody(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, f := c.elect(1).raised(), c.seat(2)
-	for _, s := range c.seats {
+	l, f := c.elect(1).raised(), c.testMember(2)
+	for _, s := range c.members {
 		s.deaf = true
 	}
 	l.apply(putValue("cold", longValue))
@@ -55,10 +57,10 @@ func TestContested_AnOldContestStarvesNobody(t *testing.T) {
 	for i := range 13 {
 		l.apply(putValue(fmt.Sprint("r/", i), incompressible(i, 1<<20)))
 	}
-	o := &outcome[Applied]{}
+	o := &outcome[core.Applied]{}
 	var write func(i int)
 	write = func(i int) {
-		l.member.Propose(Rank{}, putValue("cold", incompressible(i, 600)), func(Applied, error) {
+		l.member.Propose(core.Priority{}, putValue("cold", incompressible(i, 600)), func(core.Applied, error) {
 			if !o.come() {
 				write(i + 1)
 			}
@@ -66,7 +68,7 @@ func TestContested_AnOldContestStarvesNobody(t *testing.T) {
 	}
 	l.turn(func() { write(2); write(30_000) })
 	c.run(10 * hop)
-	f.turn(func() { f.member.Propose(Rank{}, keepValue("cold"), o.is(c)) })
+	f.turn(func() { f.member.Propose(core.Priority{}, keepValue("cold"), o.is(c)) })
 	if c.until("it is answered", o.come); o.err != nil {
 		t.Error(o.err)
 	}
@@ -74,18 +76,18 @@ func TestContested_AnOldContestStarvesNobody(t *testing.T) {
 
 // A queue is drained while a compare of its range is under way. The keys that it has found to fail
 // are gone each time.
-func TestFindings_DeletesStarveNoCompare(t *testing.T) {
+func TestReadSet_DeletesStarveNoCompare(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, f := c.elect(1).raised(), c.seat(2)
+	l, f := c.elect(1).raised(), c.testMember(2)
 	key := func(i int) string { return fmt.Sprintf("q/%06d", i) }
 	l.putMany(2, func(i int) *pb.InternalRaftRequest { return putValue(key(i), longValue) })
 	c.run(time.Second)
-	o, next := &outcome[Applied]{}, 0
+	o, next := &outcome[core.Applied]{}, 0
 	var take func()
 	take = func() {
 		r := &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte(key(next))}}
 		next++
-		l.member.Propose(Rank{}, r, func(Applied, error) {
+		l.member.Propose(core.Priority{}, r, func(core.Applied, error) {
 			if !o.come() {
 				take()
 			}
@@ -97,7 +99,7 @@ func TestFindings_DeletesStarveNoCompare(t *testing.T) {
 		}
 	})
 	c.run(10 * hop)
-	f.turn(func() { f.member.Propose(Rank{}, rangeIf("q/", "q0", pb.Compare_LESS, "\x00"), o.is(c)) })
+	f.turn(func() { f.member.Propose(core.Priority{}, rangeIf("q/", "q0", pb.Compare_LESS, "\x00"), o.is(c)) })
 	if c.until("it is answered", o.come); o.err != nil || next > 500 {
 		t.Errorf("error %v after %d deletes", o.err, next)
 	}
@@ -130,8 +132,8 @@ func TestContested_WritersThatOutrunTheCopies(t *testing.T) {
 		lane := &heldLane{Lane: s.member.ports.ValueLane}
 		s.member.ports.ValueLane = lane
 		s.member.env.Config().Limits.ColdReadBytes = math.MaxInt32 // one step per attempt
-		o := &outcome[Applied]{}
-		s.turn(func() { s.member.Propose(Rank{}, request, o.is(c)) })
+		o := &outcome[core.Applied]{}
+		s.turn(func() { s.member.Propose(core.Priority{}, request, o.is(c)) })
 		attempts := 0
 		for ; !o.come(); attempts++ {
 			if attempts < test.bursts {
@@ -143,7 +145,7 @@ func TestContested_WritersThatOutrunTheCopies(t *testing.T) {
 		if o.err != test.want || attempts > 5 {
 			t.Errorf("%s: error %v after %d attempts", name, o.err, attempts)
 		}
-		if o.err != nil && !CertainlyNotApplied(o.err) {
+		if o.err != nil && !noderequest.CertainlyNotApplied(o.err) {
 			t.Errorf("%s: the outcome is unknown", name)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -34,7 +34,7 @@ func (m *Member) checkRaftCopies() error {
 	applied, appliedTerm := m.machine.Applied()
 	switch {
 	case m.env.Term() != s.GetTerm() || uint64(m.env.Leader()) != s.Lead ||
-		(m.env.Role() == Leader) != (s.RaftState == raft.StateLeader):
+		(m.env.Role() == core.Leader) != (s.RaftState == raft.StateLeader):
 		return fmt.Errorf("it is %v in term %d under %x, but Raft is %v in term %d under %x",
 			m.env.Role(), m.env.Term(), uint64(m.env.Leader()), s.RaftState, s.GetTerm(), s.Lead)
 	case !proto.Equal(m.env.RaftConfState(), m.env.ConfState()):
@@ -63,7 +63,7 @@ func (m *Member) checkStateCopies() error {
 		return fmt.Errorf("it has not recorded the state hash of entry %d", applied)
 	case m.removal.Retired() != removed:
 		return fmt.Errorf("it is retired: %v, but removed: %v", m.removal.Retired(), removed)
-	case m.machine.Format() >= format.ValueFiles && !m.machine.Filed():
+	case m.machine.Format() >= format.ValueFiles && !m.machine.FilesAllowed():
 		return errors.New("its format allows value files, but its store uses none")
 	}
 	return nil

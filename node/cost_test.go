@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/detcd/detcd/node/core"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -23,8 +24,8 @@ func TestCost_Puts(t *testing.T) {
 		{"a hundred together, three members", 3, 100, 8.5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := newCluster(t, c.members, func(c *Config) { c.SegmentBytes = 64 << 10 }) // the disk in memory copies a file for each sync
-			for _, s := range w.seats {
+			w := newCluster(t, c.members, func(c *core.Config) { c.SegmentBytes = 64 << 10 }) // the disk in memory copies a file for each sync
+			for _, s := range w.members {
 				s.deaf = true
 			}
 			l := w.leader()
@@ -34,7 +35,7 @@ func TestCost_Puts(t *testing.T) {
 					answered := 0
 					l.turn(func() {
 						for range c.together {
-							l.member.Propose(Rank{}, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: key, Value: value}}, func(_ Applied, err error) {
+							l.member.Propose(core.Priority{}, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: key, Value: value}}, func(_ core.Applied, err error) {
 								if err != nil {
 									t.Error(err)
 								}

@@ -11,7 +11,7 @@ import (
 
 func TestRepeats_ASlowFollowerWritesOnceForAnEntry(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	leader, slow := c.elect(1), c.seat(3)
+	leader, slow := c.elect(1), c.testMember(3)
 	c.run(time.Second)
 	slow.stall(2 * work) // it hears of the commit while it writes the entry
 	before := slow.member.log.Writes()

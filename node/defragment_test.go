@@ -2,15 +2,17 @@ package node
 
 import (
 	"fmt"
+
+	"github.com/detcd/detcd/node/core"
 	"strings"
 	"testing"
 	"time"
 )
 
 // What was deleted and compacted is in the old snapshot and in the log before it until both go.
-func TestTidy_TakesANewSnapshotAndDropsTheLogBeforeIt(t *testing.T) {
+func TestReleaseSpace_TakesANewSnapshotAndDropsTheLogBeforeIt(t *testing.T) {
 	freed := 0
-	c := newCluster(t, 3, func(c *Config) { c.SegmentBytes, c.SnapshotBytes = 16<<10, 32<<10 })
+	c := newCluster(t, 3, func(c *core.Config) { c.SegmentBytes, c.SnapshotBytes = 16<<10, 32<<10 })
 	l := c.leader()
 	l.member.ports.FreeMemory = func() { freed++ }
 	for i := range 100 {
@@ -19,7 +21,7 @@ func TestTidy_TakesANewSnapshotAndDropsTheLogBeforeIt(t *testing.T) {
 	c.run(time.Second)
 	before, segments := l.member.Status().SnapshotIndex, len(l.member.log.Segments())
 	applied, _ := l.member.machine.Applied()
-	l.turn(l.member.Tidy)
+	l.turn(l.member.ReleaseSpace)
 	c.run(time.Second)
 	if now := l.member.Status().SnapshotIndex; now < applied || now <= before {
 		t.Errorf("the snapshot is of entry %d, as that of %d was before, and %d was applied", now, before, applied)

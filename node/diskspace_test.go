@@ -5,14 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
 // The state has doubled since the last snapshot. The next one fits only if history is deleted.
 func TestSnapshot_ReclaimsSpaceForAGrownState(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		c.SegmentBytes = 8 << 10
-		c.RetainLog = Retained{For: time.Hour}
+		c.RetainLog = core.Retained{For: time.Hour}
 	})
 	s := c.leader().raised()
 	grow := func(prefix string) {
@@ -41,14 +42,14 @@ type smallDisk struct {
 	free int64
 }
 
-func (d smallDisk) Room() (int64, error) { return d.free, nil }
+func (d smallDisk) FreeSpace() (int64, error) { return d.free, nil }
 
 // The WAL has a disk of its own, with space for many segments but not for a snapshot.
 func TestSnapshot_ReclaimsNoWALWhileTheDataDiskHasSpace(t *testing.T) {
 	const segmentBytes = 8 << 10
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		c.SegmentBytes = segmentBytes
-		c.RetainLog = Retained{For: time.Hour}
+		c.RetainLog = core.Retained{For: time.Hour}
 	})
 	s := c.leader().raised()
 	for i := range 1000 {

@@ -6,11 +6,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/internal/storage"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Tests of node/offline need disks that members have written, and start members on what it writes.
@@ -18,8 +21,8 @@ import (
 // gives them the cluster of cluster_test.go.
 
 type (
-	Cluster = cluster
-	Seat    = seat
+	Cluster    = cluster
+	TestMember = testMember
 )
 
 const NoteEvery, WriteNotesEvery = storage.TimelineInterval, storage.TimelineFlushInterval
@@ -33,55 +36,55 @@ var (
 // These are node/offline's, for tests that look into a restored member. Package node_test sets them.
 var (
 	WithColdValue, SpoilCold, PutIf = withColdValue, spoilCold, putIf
-	BeginWith                       func(*statemachine.Imported, []Peer)
-	WriteBeginning                  func(Config, Ports, func(statemachine.Outside) (*statemachine.Machine, error)) error
+	BeginWith                       func(*statemachine.Imported, []core.Peer)
+	WriteBeginning                  func(core.Config, Ports, func(store.External) (*statemachine.Machine, error)) error
 )
 
-func (c *cluster) Config() *Config                   { return &c.config }
-func (c *cluster) Seats() []*seat                    { return c.seats }
-func (c *cluster) Seat(id port.MemberID) *seat       { return c.seat(id) }
-func (c *cluster) Elect(id port.MemberID) *seat      { return c.elect(id) }
-func (c *cluster) Leader() *seat                     { return c.leader() }
-func (c *cluster) Run(d time.Duration)               { c.run(d) }
-func (c *cluster) Until(what string, so func() bool) { c.until(what, so) }
-func (c *cluster) Filled(n int)                      { c.filled(n) }
-func (c *cluster) AddSeat() *seat                    { return c.addSeat() }
+func (c *cluster) Config() *core.Config                    { return &c.config }
+func (c *cluster) Seats() []*testMember                    { return c.members }
+func (c *cluster) TestMember(id port.MemberID) *testMember { return c.testMember(id) }
+func (c *cluster) Elect(id port.MemberID) *testMember      { return c.elect(id) }
+func (c *cluster) Leader() *testMember                     { return c.leader() }
+func (c *cluster) Run(d time.Duration)                     { c.run(d) }
+func (c *cluster) Until(what string, so func() bool)       { c.until(what, so) }
+func (c *cluster) Filled(n int)                            { c.filled(n) }
+func (c *cluster) AddMember() *testMember                  { return c.addMember() }
 
-func (s *seat) T() *testing.T                { return s.c.t }
-func (s *seat) Cluster() *cluster            { return s.c }
-func (s *seat) Config() Config               { return s.config() }
-func (s *seat) Ports() Ports                 { return s.ports() }
-func (s *seat) Member() *Member              { return s.member }
-func (s *seat) View() *statemachine.View     { return s.member.machine.Published() }
-func (s *seat) Peers() []port.Peer           { return s.peers }
-func (s *seat) Failure() error               { return s.failed }
-func (s *seat) Disk() *world.Disk            { return s.disk }
-func (s *seat) SetDisk(d *world.Disk)        { s.disk = d }
-func (s *seat) SetKnown(v format.Version)    { s.known = v }
-func (s *seat) Names(prefix string) []string { return s.names(prefix) }
-func (s *seat) Open()                        { s.open() }
-func (s *seat) Kill()                        { s.kill() }
-func (s *seat) Turn(do func())               { s.turn(do) }
-func (s *seat) Raised() *seat                { return s.raised() }
-func (s *seat) AddLearner() *seat            { return s.addLearner() }
-func (s *seat) Holds(key string) bool        { return s.holds(key) }
-func (s *seat) Unreadable(n int) []int       { return s.unreadable(n) }
-func (s *seat) PutK(value string) int64      { return s.putK(value) }
-func (s *seat) PutLarge(round, n int)        { s.putLarge(round, n) }
-func (s *seat) ThinOut(n int)                { s.thinOut(n) }
+func (s *testMember) T() *testing.T                { return s.c.t }
+func (s *testMember) Cluster() *cluster            { return s.c }
+func (s *testMember) Config() core.Config          { return s.config() }
+func (s *testMember) Ports() Ports                 { return s.ports() }
+func (s *testMember) Member() *Member              { return s.member }
+func (s *testMember) View() *statemachine.View     { return s.member.machine.Published() }
+func (s *testMember) Peers() []port.Peer           { return s.peers }
+func (s *testMember) Failure() error               { return s.failed }
+func (s *testMember) Disk() *world.Disk            { return s.disk }
+func (s *testMember) SetDisk(d *world.Disk)        { s.disk = d }
+func (s *testMember) SetKnown(v format.Version)    { s.known = v }
+func (s *testMember) Names(prefix string) []string { return s.names(prefix) }
+func (s *testMember) Open()                        { s.open() }
+func (s *testMember) Kill()                        { s.kill() }
+func (s *testMember) Turn(do func())               { s.turn(do) }
+func (s *testMember) Raised() *testMember          { return s.raised() }
+func (s *testMember) AddLearner() *testMember      { return s.addLearner() }
+func (s *testMember) Holds(key string) bool        { return s.holds(key) }
+func (s *testMember) Unreadable(n int) []int       { return s.unreadable(n) }
+func (s *testMember) PutK(value string) int64      { return s.putK(value) }
+func (s *testMember) PutLarge(round, n int)        { s.putLarge(round, n) }
+func (s *testMember) ThinOut(n int)                { s.thinOut(n) }
 
-func (s *seat) Propose(r *pb.InternalRaftRequest)       { s.propose(r) }
-func (s *seat) Apply(r *pb.InternalRaftRequest) Applied { return s.apply(r) }
+func (s *testMember) Propose(r *pb.InternalRaftRequest)            { s.propose(r) }
+func (s *testMember) Apply(r *pb.InternalRaftRequest) core.Applied { return s.apply(r) }
 
-func (s *seat) Changed(kind statemachine.MemberChangeKind, id port.MemberID) { s.changed(kind, id) }
+func (s *testMember) Changed(kind logentry.MemberChangeKind, id port.MemberID) { s.changed(kind, id) }
 
 // Change begins a change of the members. come says whether it is answered.
-func (s *seat) Change(kind statemachine.MemberChangeKind, id port.MemberID) (come func() bool) {
+func (s *testMember) Change(kind logentry.MemberChangeKind, id port.MemberID) (come func() bool) {
 	return s.change(kind, id).come
 }
 
 // RenewSnapshot has the member write its snapshot anew, and waits for that.
-func (s *seat) RenewSnapshot() {
+func (s *testMember) RenewSnapshot() {
 	s.turn(s.member.storage.RenewSnapshot)
 	s.c.until("it has saved", func() bool { return !s.member.storage.Saving() })
 }

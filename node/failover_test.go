@@ -9,9 +9,10 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // Two members that stand for election at once divide the votes. So one that has just said that it would vote for the other one waits, though its own time has come.
@@ -19,9 +20,9 @@ func TestFailover_WhoHasGivenItsWordWaits(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
 	c.run(time.Second)
-	first, second := c.seat(2), c.seat(3)
+	first, second := c.testMember(2), c.testMember(3)
 	term := second.member.raft.BasicStatus().GetTerm()
-	c.seat(1).kill()
+	c.testMember(1).kill()
 	// The second one hears of it half a tick earlier, so that it is to stand right after it was asked for its vote.
 	second.turn(func() { second.member.Gone(1) })
 	c.run(tick/2 - 3*hop)
@@ -35,16 +36,16 @@ func TestFailover_ABusyDiskHoldsUpNoWord(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
 	c.run(time.Second)
-	first, second := c.seat(2), c.seat(3)
+	first, second := c.testMember(2), c.testMember(3)
 	term := second.member.raft.BasicStatus().GetTerm()
 	second.stall(2 * tick)
-	c.seat(1).propose(put("a", 0))
+	c.testMember(1).propose(put("a", 0))
 	c.until("the entry is on its way to the second one's disk", func() bool {
 		return second.member.log.Busy()
 	})
 	second.stall(0)
-	c.seat(1).kill()
-	for _, s := range []*seat{first, second} {
+	c.testMember(1).kill()
+	for _, s := range []*testMember{first, second} {
 		s.turn(func() { s.member.Gone(1) })
 	}
 	succeeds(t, c, term)
@@ -53,11 +54,11 @@ func TestFailover_ABusyDiskHoldsUpNoWord(t *testing.T) {
 // The transfer would pin a view, and compete with the new leader's.
 func TestFailover_ADeposedLeaderSendsNoSnapshot(t *testing.T) {
 	mark.Named("a leader is deposed in the turn in which Raft requests a snapshot").Expect(t)
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		c.SegmentBytes, c.SnapshotBytes, c.RetainBytes, c.CatchUpEntries = 8<<10, 4<<10, 8<<10, 1
 	})
 	l := c.elect(1).raised()
-	c.seat(3).cut = true
+	c.testMember(3).cut = true
 	l.overwrites(200)
 	c.run(10 * time.Second)
 	term := l.member.env.Term()
@@ -68,7 +69,7 @@ func TestFailover_ADeposedLeaderSendsNoSnapshot(t *testing.T) {
 	}
 	l.turn(func() {
 		receive(3, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Term: &term, Reject: new(true),
-			Index: new(l.member.log.LastIndex()), RejectHint: new(c.seat(3).member.log.LastIndex())})
+			Index: new(l.member.log.LastIndex()), RejectHint: new(c.testMember(3).member.log.LastIndex())})
 		receive(2, &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), Term: new(term + 1)})
 	})
 	if l.snapshotsSent > 0 {
@@ -102,7 +103,7 @@ func TestFailover_ASilentLeaderCostsOneElectionTimeout(t *testing.T) {
 		c.run(time.Second + time.Duration(round)*7*hop)
 		old := c.leader()
 		replaced := func() bool {
-			return slices.ContainsFunc(c.seats, func(s *seat) bool { return s != old && s.leads() })
+			return slices.ContainsFunc(c.members, func(s *testMember) bool { return s != old && s.leads() })
 		}
 		old.cut = true
 		if c.run(timeout - 2*tick); replaced() {
@@ -118,7 +119,7 @@ func TestFailover_ASilentLeaderCostsOneElectionTimeout(t *testing.T) {
 // succeeds says that member 2 is elected in the next term, while member 3 does not stand.
 func succeeds(t *testing.T, c *cluster, term uint64) {
 	t.Helper()
-	first, second := c.seat(2), c.seat(3)
+	first, second := c.testMember(2), c.testMember(3)
 	for range 4 * tick / hop {
 		c.run(hop)
 		if s := second.member.raft.BasicStatus(); s.RaftState != raft.StateFollower {
@@ -133,13 +134,13 @@ func succeeds(t *testing.T, c *cluster, term uint64) {
 // phased returns a cluster that member 1 leads. Members 2 and 3 tick so much later than it.
 func phased(t *testing.T, second, third time.Duration) *cluster {
 	c := newSeats(t, 3, nil)
-	c.seat(1).open()
+	c.testMember(1).open()
 	for at := time.Duration(0); at < tick; at += hop {
 		if at == second {
-			c.seat(2).open()
+			c.testMember(2).open()
 		}
 		if at == third {
-			c.seat(3).open()
+			c.testMember(3).open()
 		}
 		c.run(hop)
 	}
@@ -150,11 +151,11 @@ func phased(t *testing.T, second, third time.Duration) *cluster {
 // outage cuts off member 1, and returns the time until another one leads. Unless inTurn is set,
 // only Raft's random timeouts start elections.
 func (c *cluster) outage(inTurn bool) time.Duration {
-	old, began := c.seat(1), c.now()
+	old, began := c.testMember(1), c.now()
 	old.cut = true
-	for !slices.ContainsFunc(c.seats[1:], (*seat).leads) {
+	for !slices.ContainsFunc(c.members[1:], (*testMember).leads) {
 		c.run(10 * hop)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			if !inTurn {
 				s.member.failover.BeginTerm()
 			}
@@ -225,7 +226,7 @@ func TestFailover_ALeaderHandsOverInEveryPhaseOfTheQuorumCheck(t *testing.T) {
 		if l.leads() {
 			t.Fatalf("phase %d: the member with the hung disk still leads", phase)
 		}
-		renewal := c.seat(3).renew(7)
+		renewal := c.testMember(3).renew(7)
 		c.until("the renewal is answered", renewal.come)
 		if renewal.err != nil {
 			t.Errorf("phase %d: %v", phase, renewal.err)
@@ -234,17 +235,17 @@ func TestFailover_ALeaderHandsOverInEveryPhaseOfTheQuorumCheck(t *testing.T) {
 }
 
 func TestFailover_AClusterThatStartsDoesNotWaitForTheTimeout(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.ElectionTicks, c.CampaignAtStart = 250, true })
+	c := newCluster(t, 3, func(c *core.Config) { c.ElectionTicks, c.CampaignAtStart = 250, true })
 	c.leader().raised()
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.kill()
 	}
 	c.run(time.Second) // for the last heartbeats
-	c.seat(2).open()
+	c.testMember(2).open()
 	c.run(5 * time.Second)
-	c.seat(3).open()
+	c.testMember(3).open()
 	c.run(2 * time.Second)
-	if !c.seat(2).leads() && !c.seat(3).leads() {
+	if !c.testMember(2).leads() && !c.testMember(3).leads() {
 		t.Fatal("there is no leader two seconds after a quorum has started")
 	}
 
@@ -252,7 +253,7 @@ func TestFailover_AClusterThatStartsDoesNotWaitForTheTimeout(t *testing.T) {
 	l := c.leader()
 	term := l.member.Status().Term
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to == 1 }
-	c.seat(1).open()
+	c.testMember(1).open()
 	c.run(2 * time.Second)
 	if !l.leads() || l.member.Status().Term != term {
 		t.Error("the last member's start has caused an election")

@@ -10,23 +10,26 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/request"
 )
 
-// A flood at a member: what mends is there with the next write, and another client's put soon after it.
+// A flood at a member: an urgent request is applied with the next write, and another client's put
+// soon after it.
 func TestMember_AFloodWaitsForItself(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for _, at := range []port.MemberID{1, 2} {
 		t.Run(fmt.Sprint("at member ", at), func(t *testing.T) {
-			c := newCluster(t, 3, func(c *Config) { c.Limits.ProposedBytes, c.MaxBatchBytes = 256<<10, 64<<10 })
+			c := newCluster(t, 3, func(c *core.Config) { c.Limits.ProposedBytes, c.MaxBatchBytes = 256<<10, 64<<10 })
 			c.elect(1)
-			s := c.seat(at)
+			s := c.testMember(at)
 			flood := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("flood"), Value: make([]byte, 16<<10)}}
 			applied, refused := 0, 0
 			s.turn(func() {
 				for range 2000 {
-					s.member.Propose(Rank{Client: "10.0.0.5"}, flood, func(_ Applied, err error) {
+					s.member.Propose(core.Priority{Client: "10.0.0.5"}, flood, func(_ core.Applied, err error) {
 						if err == nil {
 							applied++
 						} else {
@@ -37,10 +40,10 @@ func TestMember_AFloodWaitsForItself(t *testing.T) {
 			})
 			c.run(10 * time.Millisecond)
 			before := applied
-			var put, alarms outcome[Applied]
+			var put, alarms outcome[core.Applied]
 			s.turn(func() {
-				s.member.Propose(Rank{Client: "10.0.0.6"}, putValue("other", "v"), put.is(c))
-				s.member.Propose(Rank{Client: "10.0.0.5", First: true}, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{}}, alarms.is(c))
+				s.member.Propose(core.Priority{Client: "10.0.0.6"}, putValue("other", "v"), put.is(c))
+				s.member.Propose(core.Priority{Client: "10.0.0.5", Urgent: true}, &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{}}, alarms.is(c))
 			})
 			c.until("the alarms are listed", alarms.come)
 			if n := applied - before; n > 32 {
@@ -62,14 +65,14 @@ func TestMember_AFloodWaitsForItself(t *testing.T) {
 }
 
 func TestStatus_TellsWhoWaits(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.MaxPendingRequests = 100 })
+	c := newCluster(t, 3, func(c *core.Config) { c.MaxPendingRequests = 100 })
 	l := c.elect(1)
 	c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
 	refused := 0
 	ask := func(client string, times int) {
 		l.turn(func() {
 			for range times {
-				l.member.Propose(Rank{Client: client}, put("a", 0), func(_ Applied, err error) {
+				l.member.Propose(core.Priority{Client: client}, put("a", 0), func(_ core.Applied, err error) {
 					if errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
 						refused++
 					}
@@ -85,7 +88,7 @@ func TestStatus_TellsWhoWaits(t *testing.T) {
 		t.Fatalf("%d were refused, and told of is %+v", refused, told)
 	}
 	w := told[0]
-	if w.Client != "10.0.0.5" || w.Requests != 80 || w.Refused != 10 || w.For != ForRoom || w.Oldest < 300*time.Millisecond || w.Oldest > 500*time.Millisecond {
+	if w.Client != "10.0.0.5" || w.Requests != 80 || w.Refused != 10 || w.For != request.ForCapacity || w.Oldest < 300*time.Millisecond || w.Oldest > 500*time.Millisecond {
 		t.Errorf("told of is %+v", w)
 	}
 	if text := w.String(); !strings.HasPrefix(text, "80 requests from 10.0.0.5 are queued, the oldest for 0.") || !strings.HasSuffix(text, " s, and 10 were rejected because the queue was full") {

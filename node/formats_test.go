@@ -9,22 +9,23 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // A raise reaches one follower only, and is not committed. The others go on without it, one of them with an older build. The follower comes back and gets a
 // snapshot, which takes the place of its log, the raise included. From then on it has nothing that the older build can't read.
 func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
-	c := newSeats(t, 5, func(config *Config) {
+	c := newSeats(t, 5, func(config *core.Config) {
 		config.CatchUpEntries, config.SnapshotEntries, config.RetainBytes, config.SegmentBytes = 2, 5, 1, 4096
 	})
-	two, five := c.seat(2), c.seat(5)
+	two, five := c.testMember(2), c.testMember(5)
 	five.known = format.Batches
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.open()
 	}
 	one := c.elect(1)
@@ -34,8 +35,8 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 		five.known = known
 		five.open()
 	}
-	restart(format.Envelopes)
-	c.until("the raise is in the log of 2", func() bool { return two.formats.Needs == format.Envelopes })
+	restart(format.ProposalHeaders)
+	c.until("the raise is in the log of 2", func() bool { return two.formats.Needs == format.ProposalHeaders })
 	one.cut, two.cut, c.lose = true, true, nil
 	restart(format.Batches)
 
@@ -71,9 +72,9 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 // back just then would end.
 func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	three := c.seat(3)
+	three := c.testMember(3)
 	three.known = format.Batches
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.open()
 	}
 	one := c.elect(1)
@@ -88,17 +89,17 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	}
 	one.turn(func() { one.member.raft.TransferLeader(2) })
 	three.kill()
-	three.known = format.Envelopes
+	three.known = format.ProposalHeaders
 	three.open()
 	dropped := func() uint64 { return one.member.proposals.Failures() }
 	c.until("a raise is dropped", func() bool { return dropped() > 0 })
-	if handed == 0 || one.member.env.Role() != Leader {
+	if handed == 0 || one.member.env.Role() != core.Leader {
 		t.Fatalf("handed over %d times, %v", handed, one.member.env.Role())
 	}
 	if one.formats.Needs != format.Batches {
 		t.Errorf("the leader needs format version %d, and all that it has is of version %d", one.formats.Needs, one.member.machine.Format())
 	}
-	c.until("the raise is made later", func() bool { return three.member.machine.Format() == format.Envelopes })
+	c.until("the raise is made later", func() bool { return three.member.machine.Format() == format.ProposalHeaders })
 }
 
 // Members serve once the cluster version is set. By then the format must be the newest, whichever
@@ -106,7 +107,7 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 func TestVersions_ANewClusterServesInTheNewestFormat(t *testing.T) {
 	for _, started := range []int{3, 4, 5} {
 		c := newSeats(t, 5, nil)
-		for _, s := range c.seats[:started] {
+		for _, s := range c.members[:started] {
 			s.open()
 		}
 		l := c.leader()
@@ -118,21 +119,21 @@ func TestVersions_ANewClusterServesInTheNewestFormat(t *testing.T) {
 }
 
 // upgradedWithoutThree upgrades members 1 and 2 of a cluster in the oldest format while 3 is down.
-func upgradedWithoutThree(t *testing.T, threeHasRun bool) *seat {
+func upgradedWithoutThree(t *testing.T, threeHasRun bool) *testMember {
 	c := newSeats(t, 3, nil)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.known = format.Oldest
 	}
-	c.seat(1).open()
-	c.seat(2).open()
+	c.testMember(1).open()
+	c.testMember(2).open()
 	if threeHasRun {
-		c.seat(3).open()
-		c.seat(3).apply(put("a", 0))
-		c.seat(3).kill()
+		c.testMember(3).open()
+		c.testMember(3).apply(put("a", 0))
+		c.testMember(3).kill()
 	}
 	c.leader()
 	c.run(time.Second)
-	for _, s := range c.seats[:2] {
+	for _, s := range c.members[:2] {
 		s.kill()
 		s.known = 0
 		s.open()
@@ -152,7 +153,7 @@ func TestVersions_AMemberThatHasRunHoldsTheOldestFormatUntilItIsRemoved(t *testi
 	if got := l.member.machine.Format(); got != format.Oldest {
 		t.Fatalf("raised to %d while a member of the oldest build is down", got)
 	}
-	l.changed(statemachine.Remove, 3)
+	l.changed(logentry.Remove, 3)
 	l.raised()
 }
 
@@ -160,7 +161,7 @@ func TestVersions_ARestartDoesNotLogTheRaiseAgain(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		c := newCluster(t, size, nil)
 		c.leader()
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.raised().kill()
 			s.open()
 			lines := strings.Join(s.raised().lines[port.Info], "\n")

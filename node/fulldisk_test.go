@@ -8,26 +8,28 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/node/space"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // newMeasuredCluster returns three members that monitor their disks. Member 1 leads.
-func newMeasuredCluster(t *testing.T, changes ...func(*Config)) *cluster {
-	c := newCluster(t, 3, func(c *Config) {
+func newMeasuredCluster(t *testing.T, changes ...func(*core.Config)) *cluster {
+	c := newCluster(t, 3, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
 		for _, change := range changes {
 			change(c)
 		}
 	})
 	c.elect(1).raised().apply(large("a"))
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.size = 1 << 30
-		s.member.ports.Space = &SpacePorts{Lane: s.member.ports.ReachLane,
+		s.member.ports.Space = &quota.SpacePorts{Lane: s.member.ports.WatermarkLane,
 			MemoryLimit: func() space.Limit { return space.Limit{Bytes: space.Unbounded} }}
 	}
 	c.run(2 * time.Second)
@@ -37,21 +39,21 @@ func newMeasuredCluster(t *testing.T, changes ...func(*Config)) *cluster {
 // With WAL segments of 1 MiB, a disk with noSpace is full, and one with littleSpace only low.
 const noSpace, littleSpace = 1, 560 << 10
 
-func (s *seat) leaveFree(bytes int64) { s.size = s.bytesOf("") + bytes }
+func (s *testMember) leaveFree(bytes int64) { s.size = s.bytesOf("") + bytes }
 
-func (s *seat) removeStrictly(id port.MemberID) error {
-	o := &outcome[Applied]{}
-	change := statemachine.MemberChange{
-		Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: uint64(id)},
+func (s *testMember) removeStrictly(id port.MemberID) error {
+	o := &outcome[core.Applied]{}
+	change := logentry.MemberChange{
+		Kind: logentry.Remove, Member: logentry.MemberInfo{ID: uint64(id)},
 	}
-	s.turn(func() { s.member.ChangeMembers(Change{MemberChange: change, Strict: true}, o.is(s.c)) })
+	s.turn(func() { s.member.ChangeMembers(membership.Change{MemberChange: change, Strict: true}, o.is(s.c)) })
 	s.c.until("the removal is answered", o.come)
 	return o.err
 }
 
 func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 	c := newMeasuredCluster(t)
-	full := c.seat(1)
+	full := c.testMember(1)
 	full.leaveFree(noSpace)
 	c.run(6 * time.Second)
 	last := c.leader().apply(large("b"))
@@ -60,14 +62,14 @@ func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 		full.member.log.LastIndex() >= last.Index {
 		t.Fatalf("the full member has %+v, and the alarms are %v", full.health(), c.leader().alarms())
 	}
-	c.seat(2).leaveFree(noSpace)
+	c.testMember(2).leaveFree(noSpace)
 	c.run(6 * time.Second)
 	if len(c.leader().alarms()) == 0 || full.health().Cause != Healthy {
 		t.Fatalf("with two of three disks full, the first has %+v, and the alarms are %v",
 			full.health(), c.leader().alarms())
 	}
 	full.size = 1 << 30
-	c.seat(2).size = 1 << 30
+	c.testMember(2).size = 1 << 30
 	c.run(10 * time.Second)
 	if len(c.leader().alarms()) > 0 || full.member.Status().Applied < last.Index {
 		t.Fatalf("with space it has %+v, and the alarms are %v", full.health(), c.leader().alarms())
@@ -76,9 +78,9 @@ func TestFullDisk_RaisesTheAlarmOnlyWithoutAQuorum(t *testing.T) {
 
 func TestFullDisk_ALeaderThatTheQuorumNeedsKeepsItsClients(t *testing.T) {
 	c := newMeasuredCluster(t)
-	c.seat(2).leaveFree(noSpace)
+	c.testMember(2).leaveFree(noSpace)
 	c.run(6 * time.Second)
-	l := c.seat(1)
+	l := c.testMember(1)
 	l.leaveFree(noSpace)
 	for range 600 {
 		c.run(5 * time.Millisecond)
@@ -90,9 +92,9 @@ func TestFullDisk_ALeaderThatTheQuorumNeedsKeepsItsClients(t *testing.T) {
 
 func TestFullDisk_TheLeaderLeavesForASlowerDisk(t *testing.T) {
 	c := newMeasuredCluster(t)
-	l := c.seat(1)
-	c.seat(2).stall(700 * time.Millisecond)
-	c.seat(3).stall(700 * time.Millisecond)
+	l := c.testMember(1)
+	c.testMember(2).stall(700 * time.Millisecond)
+	c.testMember(3).stall(700 * time.Millisecond)
 	l.apply(put("k", 0))
 	l.leaveFree(noSpace)
 	for i := 0; l.leads(); i++ {
@@ -106,7 +108,7 @@ func TestFullDisk_TheLeaderLeavesForASlowerDisk(t *testing.T) {
 
 func TestFullDisk_ALowMemberServesAndCounts(t *testing.T) {
 	c := newMeasuredCluster(t)
-	low := c.seat(2)
+	low := c.testMember(2)
 	low.leaveFree(littleSpace)
 	c.run(6 * time.Second)
 	low.apply(put("k", 0))
@@ -122,12 +124,12 @@ func TestFullDisk_ALowMemberServesAndCounts(t *testing.T) {
 // 50 MB beside segments of 64 MiB would do for etcd too.
 func TestFullDisk_MostOfASegmentIsEnoughWhileAnotherMemberIsDown(t *testing.T) {
 	c := newMeasuredCluster(t)
-	c.seat(2).leaveFree(780 << 10)
-	c.seat(3).kill()
+	c.testMember(2).leaveFree(780 << 10)
+	c.testMember(3).kill()
 	for range 20 {
 		c.run(500 * time.Millisecond)
-		c.seat(1).apply(put("k", 0))
-		if alarms := c.seat(1).alarms(); len(alarms) > 0 {
+		c.testMember(1).apply(put("k", 0))
+		if alarms := c.testMember(1).alarms(); len(alarms) > 0 {
 			t.Fatalf("the alarms are %v", alarms)
 		}
 	}
@@ -136,11 +138,11 @@ func TestFullDisk_MostOfASegmentIsEnoughWhileAnotherMemberIsDown(t *testing.T) {
 // The full member has no space for its backlog, so it must not be called back for the alarm.
 func TestFullDisk_StaysOutWhileASecondDiskIsOnlyLow(t *testing.T) {
 	c := newMeasuredCluster(t)
-	l, full := c.seat(1), c.seat(2)
+	l, full := c.testMember(1), c.testMember(2)
 	full.leaveFree(noSpace)
 	c.run(3 * time.Second)
 	last := l.apply(large("b"))
-	c.seat(3).leaveFree(littleSpace)
+	c.testMember(3).leaveFree(littleSpace)
 	c.run(10 * time.Second)
 	alarms := l.alarms()
 	if len(alarms) != 1 || alarms[0] != 3 || full.member.log.LastIndex() >= last.Index {
@@ -150,28 +152,28 @@ func TestFullDisk_StaysOutWhileASecondDiskIsOnlyLow(t *testing.T) {
 
 func TestFullDisk_IsNotCountedAsAvailable(t *testing.T) {
 	c := newMeasuredCluster(t)
-	c.seat(2).leaveFree(noSpace)
+	c.testMember(2).leaveFree(noSpace)
 	c.run(6 * time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if err := s.removeStrictly(3); !errors.Is(err, rpctypes.ErrGRPCUnhealthy) {
 			t.Fatalf("removing a healthy member at member %d: error %v", s.id, err)
 		}
 	}
-	if err := c.seat(3).removeStrictly(2); err != nil {
+	if err := c.testMember(3).removeStrictly(2); err != nil {
 		t.Errorf("removing the full member: %v", err)
 	}
 }
 
 func TestFullDisk_RecoversAfterACompaction(t *testing.T) {
 	mark.Named("a full follower is sent a snapshot that frees its disk").Expect(t)
-	c := newMeasuredCluster(t, func(c *Config) {
+	c := newMeasuredCluster(t, func(c *core.Config) {
 		c.SnapshotBytes, c.Limits.ValueFileBytes, c.Limits.ValueMemory = 1<<20, 100_000, 20_000
 	})
-	l, full := c.seat(1), c.seat(2)
+	l, full := c.testMember(1), c.testMember(2)
 	full.size = 6400 << 10
-	full.member.ports.Space.Apart = true // or all files of its one directory would count as WAL
+	full.member.ports.Space.SeparateWAL = true // or all files of its one directory would count as WAL
 	random := rand.NewChaCha8([32]byte{})
-	overwrite := func() Applied {
+	overwrite := func() core.Applied {
 		r := large("a")
 		_, _ = random.Read(r.Put.Value)
 		c.run(50 * time.Millisecond)
@@ -199,11 +201,11 @@ func TestFullDisk_RecoversAfterACompaction(t *testing.T) {
 
 func TestFullDisk_TheLeaderSendsItNothingThatFreesNoSpace(t *testing.T) {
 	c := newMeasuredCluster(t)
-	l, full := c.seat(1), c.seat(2)
+	l, full := c.testMember(1), c.testMember(2)
 	l.member.env.Config().CatchUpEntries = 10
 	full.leaveFree(noSpace)
 	c.run(3 * time.Second)
-	var last Applied
+	var last core.Applied
 	for range 200 {
 		last = l.apply(large("a"))
 		c.run(50 * time.Millisecond)
@@ -217,7 +219,7 @@ func TestFullDisk_TheLeaderSendsItNothingThatFreesNoSpace(t *testing.T) {
 
 func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
 	c := newMeasuredCluster(t)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.leaveFree(noSpace)
 	}
 	c.run(8 * time.Second)
@@ -234,12 +236,12 @@ func TestHandover_AStalledLeaderLeavesWhenAllDisksAreLow(t *testing.T) {
 func TestFullDisk_ACatchUpStopsBeforeTheDiskOverflows(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for _, free := range []int64{3400 << 10, 30 << 20} {
-		c := newMeasuredCluster(t, func(c *Config) { c.Limits.AppendBytes = 64 << 10 })
-		l, f := c.seat(1), c.seat(2)
-		f.member.ports.Space.Apart = true
+		c := newMeasuredCluster(t, func(c *core.Config) { c.Limits.AppendBytes = 64 << 10 })
+		l, f := c.testMember(1), c.testMember(2)
+		f.member.ports.Space.SeparateWAL = true
 		f.member.ports.Space.Lane = f.host.Lane(50*time.Millisecond, 50*time.Millisecond)
 		f.cut = true
-		var last Applied
+		var last core.Applied
 		for i := range 600 {
 			last = l.apply(putValue("a", incompressible(i, 10_000)))
 		}
@@ -258,10 +260,10 @@ func TestFullDisk_ACatchUpStopsBeforeTheDiskOverflows(t *testing.T) {
 
 func TestFullDisk_AFarLeaderLeaves(t *testing.T) {
 	c := newMeasuredCluster(t)
-	l := c.seat(1)
+	l := c.testMember(1)
 	load := func(n int) {
 		for range n {
-			c.seat(2).propose(put("k", 0))
+			c.testMember(2).propose(put("k", 0))
 			c.run(50 * time.Millisecond)
 		}
 	}
@@ -284,7 +286,7 @@ func (c *cluster) makeDistant(id port.MemberID, rtt time.Duration) {
 		c.delay(id, d)
 		c.run(2 * time.Second)
 	}
-	if h := c.seat(max(id, 1)).health(); !c.seat(1).leads() || h.Cause != NoQuorum {
+	if h := c.testMember(max(id, 1)).health(); !c.testMember(1).leads() || h.Cause != NoQuorum {
 		c.t.Fatalf("member 1 no longer leads, or member %d is not distant: %+v", id, h)
 	}
 }
@@ -292,12 +294,12 @@ func (c *cluster) makeDistant(id port.MemberID, rtt time.Duration) {
 // The verdict DiskFull ends watches and lock waits, which would otherwise wait on a frozen state.
 func TestFullDisk_IsNotHiddenByASlowLink(t *testing.T) {
 	c := newMeasuredCluster(t)
-	f := c.seat(3)
+	f := c.testMember(3)
 	c.makeDistant(f.id, 1800*time.Millisecond)
 	f.leaveFree(400 << 10)
 	c.run(5 * time.Second)
-	if h := f.health(); h.Cause != DiskFull || !h.SlowLink || !c.seat(1).member.health.IsFull(f.id) {
-		t.Errorf("it has %+v, and the leader knows %v", h, c.seat(1).member.PeerHealth())
+	if h := f.health(); h.Cause != DiskFull || !h.SlowLink || !c.testMember(1).member.health.IsFull(f.id) {
+		t.Errorf("it has %+v, and the leader knows %v", h, c.testMember(1).member.PeerHealth())
 	}
 }
 
@@ -306,14 +308,14 @@ func TestFullDisk_StopsNoWritesUnderADistantLeader(t *testing.T) {
 		for _, id := range []port.MemberID{1, 3} {
 			c := newMeasuredCluster(t)
 			c.makeDistant(1, rtt*time.Millisecond)
-			full := c.seat(id)
+			full := c.testMember(id)
 			full.leaveFree(400 << 10)
 			c.run(40 * time.Second)
 			if full.leads() || full.health().Cause != DiskFull || len(c.leader().alarms()) > 0 {
 				t.Fatalf("%d ms: member %d has %+v, and the alarms are %v",
 					rtt, id, full.health(), c.leader().alarms())
 			}
-			if c.seat(1).leads() && full.health().Has(NoQuorum) {
+			if c.testMember(1).leads() && full.health().Has(NoQuorum) {
 				t.Errorf("%d ms: it sends renewals to members that are as late", rtt)
 			}
 			c.leader().apply(put("new", 0))
@@ -325,7 +327,7 @@ func TestFullDisk_StopsNoWritesUnderADistantLeader(t *testing.T) {
 func TestFullDisk_TheLeaderStaysIfAllAreDistant(t *testing.T) {
 	c := newMeasuredCluster(t)
 	c.makeDistant(0, 1800*time.Millisecond)
-	l := c.seat(1)
+	l := c.testMember(1)
 	l.leaveFree(400 << 10)
 	c.run(20 * time.Second)
 	if !l.leads() || len(l.alarms()) == 0 || l.timesLogged("transferring leadership") > 0 {
@@ -335,7 +337,7 @@ func TestFullDisk_TheLeaderStaysIfAllAreDistant(t *testing.T) {
 
 func TestFullDisk_HidesNoPartition(t *testing.T) {
 	c := newMeasuredCluster(t)
-	f := c.seat(3)
+	f := c.testMember(3)
 	f.leaveFree(400 << 10)
 	c.until("it is full", f.member.health.RefusesEntries)
 	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == f.id }
@@ -352,7 +354,7 @@ func TestFullDisk_HidesNoPartition(t *testing.T) {
 
 func TestFullDisk_ACatchUpOutlivesAHungMeasurement(t *testing.T) {
 	c := newMeasuredCluster(t)
-	l, f := c.seat(1), c.seat(2)
+	l, f := c.testMember(1), c.testMember(2)
 	f.leaveFree(20 << 20)
 	c.run(2 * time.Second)
 	f.member.ports.Space.Lane = f.host.Lane(time.Hour, time.Hour)

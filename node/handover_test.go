@@ -10,10 +10,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // moveFarAway raises a member's round trip to 1.2 s, in steps that cause no election.
@@ -62,8 +63,8 @@ func TestHandover_AFarLeaderThatStaysDoesNotRedirect(t *testing.T) {
 	} {
 		c := newCluster(t, 3, nil)
 		l := c.elect(1).raised()
-		c.seat(2).stall(test.followerDisk)
-		c.seat(3).stall(test.followerDisk)
+		c.testMember(2).stall(test.followerDisk)
+		c.testMember(3).stall(test.followerDisk)
 		redirects := 0
 		for i := range 1200 {
 			c.delay(1, min(time.Duration(i)*100*ms, test.rtts[i/10%len(test.rtts)]))
@@ -93,18 +94,18 @@ func TestHandover_ARemovedLeadersLastMessageCounts(t *testing.T) {
 		}
 		return isRaft(p, raftpb.MsgTimeoutNow)
 	}
-	l.change(statemachine.Remove, 1)
+	l.change(logentry.Remove, 1)
 	c.until("it is removed", l.member.removal.Retired)
 	c.deliver(1, 2, late)
 	c.run(10 * time.Millisecond)
 	l.kill()
-	c.until("the other member leads", c.seat(2).leads)
+	c.until("the other member leads", c.testMember(2).leads)
 }
 
 // Handovers that are merely preferred must not use up the attempts for an emergency.
 func TestHandover_TransfersDoNotDelayAStepDown(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
-	c := newCluster(t, 5, func(c *Config) { c.RequestTimeout = time.Minute })
+	c := newCluster(t, 5, func(c *core.Config) { c.RequestTimeout = time.Minute })
 	l := c.elect(1).raised()
 	l.member.env.Config().AvoidLeadership = true
 	for range 8 {
@@ -118,8 +119,8 @@ func TestHandover_TransfersDoNotDelayAStepDown(t *testing.T) {
 		c.elect(1)
 	}
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to > 3 }
-	c.seat(2).stall(time.Hour)
-	write := c.seat(3).propose(put("k", 0))
+	c.testMember(2).stall(time.Hour)
+	write := c.testMember(3).propose(put("k", 0))
 	c.run(12 * time.Second)
 	if !write.come() || write.err != nil {
 		t.Errorf("the write has %+v", write)
@@ -151,7 +152,7 @@ func TestHandover_AvoidanceNeedsAFollowerThatCanWin(t *testing.T) {
 		c := newCluster(t, 5, nil)
 		term := c.elect(1).raised().member.Status().Term
 		impair(c)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.member.env.Config().AvoidLeadership = s.id != 2
 		}
 		c.run(30 * time.Second)
@@ -165,12 +166,12 @@ func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 	mark.Named("a leader that avoids leadership hands it over").Expect(t)
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
-	c.seat(1).member.env.Config().AvoidLeadership = true
-	c.seat(3).member.env.Config().AvoidLeadership = true
-	c.until("the preferred member leads", c.seat(2).leads)
-	c.seat(2).stall(time.Hour)
-	c.seat(2).propose(put("k", 0))
-	c.until("it hands over", func() bool { return c.seat(1).leads() || c.seat(3).leads() })
+	c.testMember(1).member.env.Config().AvoidLeadership = true
+	c.testMember(3).member.env.Config().AvoidLeadership = true
+	c.until("the preferred member leads", c.testMember(2).leads)
+	c.testMember(2).stall(time.Hour)
+	c.testMember(2).propose(put("k", 0))
+	c.until("it hands over", func() bool { return c.testMember(1).leads() || c.testMember(3).leads() })
 	c.run(time.Second) // until the old leader knows
 	term := c.leader().member.Status().Term
 	c.run(2 * time.Minute)
@@ -181,7 +182,7 @@ func TestHandover_HealthOutranksAvoidance(t *testing.T) {
 
 // lagBehind makes a follower miss more entries than the leader has in memory, and gives each
 // catch-up read of these members a duration.
-func lagBehind(leader, follower *seat, read time.Duration, slow ...*seat) {
+func lagBehind(leader, follower *testMember, read time.Duration, slow ...*testMember) {
 	follower.cut = true
 	leader.fill(100)
 	for _, s := range slow {
@@ -194,7 +195,7 @@ func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
 	mark.Named("a leader steps down for a quorum without it").Expect(t)
 	for _, walHangs := range []bool{false, true} {
 		c := newCluster(t, 3, keepOnDisk)
-		l, f := c.elect(1).raised(), c.seat(3)
+		l, f := c.elect(1).raised(), c.testMember(3)
 		term := l.member.Status().Term
 		lagBehind(l, f, time.Hour, l)
 		if walHangs {
@@ -203,7 +204,7 @@ func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
 		c.lose = func(from, to port.MemberID, _ []byte) bool { return from != f.id && to != f.id }
 		l.propose(put("lost", 0))
 		c.run(12 * time.Second)
-		if s := c.seat(2).member.Status(); !c.seat(2).leads() || s.Term != term+1 {
+		if s := c.testMember(2).member.Status(); !c.testMember(2).leads() || s.Term != term+1 {
 			t.Fatalf("member %d leads term %d, after term %d", s.Leader, s.Term, term)
 		}
 		f.apply(put("k", 0))
@@ -212,15 +213,15 @@ func TestHandover_ALeaderThatCannotCatchUpAQuorumStepsDown(t *testing.T) {
 
 // After another election, the leader could commit nothing in its term, and so serve no renewal.
 func TestHandover_AStalledLeaderStaysIfNoOtherCanLead(t *testing.T) {
-	for name, disable := range map[string]func(*seat){
-		"dead":     (*seat).kill,
-		"hung WAL": func(s *seat) { s.stall(time.Hour) },
+	for name, disable := range map[string]func(*testMember){
+		"dead":     (*testMember).kill,
+		"hung WAL": func(s *testMember) { s.stall(time.Hour) },
 	} {
 		c := newCluster(t, 3, keepOnDisk)
 		l := c.elect(1).raised()
 		l.apply(grant(7, 600))
-		lagBehind(l, c.seat(3), time.Hour, l)
-		disable(c.seat(2))
+		lagBehind(l, c.testMember(3), time.Hour, l)
+		disable(c.testMember(2))
 		l.propose(put("k", 0))
 		for range 30 {
 			renewal := l.renew(7)
@@ -250,12 +251,12 @@ func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
 		"frequent pauses": pauses(10, 8*time.Second),
 		"rare pauses":     pauses(60, 8*time.Second),
 	} {
-		c := newCluster(t, 3, func(c *Config) {
+		c := newCluster(t, 3, func(c *core.Config) {
 			keepLittle(c)
 			c.ChunkBytes = 256
-			c.Limits.ChunksUnderWay = 1
+			c.Limits.ChunksInFlight = 1
 		})
-		l, f := c.elect(1).raised(), c.seat(3)
+		l, f := c.elect(1).raised(), c.testMember(3)
 		f.cut = true
 		for i := range 200 {
 			r := put(fmt.Sprint(i), 0)
@@ -267,7 +268,7 @@ func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
 		before := l.member.Status()
 		f.cut = false
 		for second := 0; second < 3600 && f.member.Status().Applied < before.Applied; second++ {
-			for _, s := range c.seats {
+			for _, s := range c.members {
 				s.lanes[3].SetWait(readAt(second))
 			}
 			c.run(time.Second)
@@ -284,15 +285,15 @@ func TestHandover_SlowCatchUpReadsFinish(t *testing.T) {
 func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 	for name, othersRun := range map[string]bool{"steps down": true, "has no successor": false} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 5, func(c *Config) { c.RequestTimeout = time.Minute })
+			c := newCluster(t, 5, func(c *core.Config) { c.RequestTimeout = time.Minute })
 			l := c.elect(1).raised()
 			term := l.member.Status().Term
 			c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to > 3 }
 			if !othersRun {
-				c.seat(5).kill()
+				c.testMember(5).kill()
 			}
-			c.seat(2).stall(time.Hour)
-			write := c.seat(3).propose(put("k", 0))
+			c.testMember(2).stall(time.Hour)
+			write := c.testMember(3).propose(put("k", 0))
 			c.run(12 * time.Second)
 			stays := l.leads() && l.member.Status().Term == term
 			applied := write.come() && write.err == nil
@@ -306,9 +307,9 @@ func TestHandover_ALeaderThatNeedsAHungFollower(t *testing.T) {
 func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	faults := map[string]func(*cluster){
-		"a dead voter": func(c *cluster) { c.seats[len(c.seats)-1].kill() },
+		"a dead voter": func(c *cluster) { c.members[len(c.members)-1].kill() },
 		"cut from a minority": func(c *cluster) {
-			quorum := port.MemberID(len(c.seats)/2 + 1)
+			quorum := port.MemberID(len(c.members)/2 + 1)
 			c.lose = func(from, to port.MemberID, _ []byte) bool {
 				return min(from, to) == 1 && max(from, to) > quorum
 			}
@@ -324,10 +325,10 @@ func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
 				fault(c)
 				jitter := c.world.Stream("jitter")
 				for range 60 {
-					for _, s := range c.seats {
+					for _, s := range c.members {
 						s.stall(ms * jitter.Duration(750*time.Microsecond, 1250*time.Microsecond))
 					}
-					c.seat(2).propose(put("k", 0))
+					c.testMember(2).propose(put("k", 0))
 					c.run(500 * time.Millisecond)
 				}
 				if !l.leads() || l.member.Status().Term != term {
@@ -341,11 +342,11 @@ func TestHandover_ALeaderStaysIfAllDisksAreSlow(t *testing.T) {
 // If no other member could lead, the leader must stay, as it still serves renewals.
 func TestHandover_AnUnreadableSnapshotEndsALeaderThatIsNotNeeded(t *testing.T) {
 	for _, otherIsDead := range []bool{false, true} {
-		c := newCluster(t, 3, func(c *Config) {
+		c := newCluster(t, 3, func(c *core.Config) {
 			keepLittle(c)
 			c.Limits.ValuesFrom, c.Limits.ValueMemory, c.ScrubInterval = 500, 1, time.Hour
 		})
-		l, other, f := c.elect(1).raised(), c.seat(2), c.seat(3)
+		l, other, f := c.elect(1).raised(), c.testMember(2), c.testMember(3)
 		l.apply(grant(7, 600))
 		f.cut = true
 		l.apply(putValue("cold", longValue))
@@ -376,10 +377,10 @@ func TestHandover_AnUnreadableSnapshotEndsALeaderThatIsNotNeeded(t *testing.T) {
 
 // Without pre-votes, each campaign raises the term, and would later depose the leader.
 func TestElection_AHungMemberCampaignsOnce(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.DisablePreVote = true })
+	c := newCluster(t, 3, func(c *core.Config) { c.DisablePreVote = true })
 	c.elect(1).raised()
 	c.run(time.Second)
-	f := c.seat(2)
+	f := c.testMember(2)
 	term := f.member.Status().Term
 	f.stall(time.Hour)
 	f.cut = true
@@ -394,12 +395,12 @@ func TestElection_AHungMemberGrantsNoPreVote(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1).raised()
 	term := l.member.Status().Term
-	c.seat(2).stall(time.Hour)
+	c.testMember(2).stall(time.Hour)
 	l.apply(put("k", 0))
 	c.run(10 * time.Second)
 	l.kill()
 	c.run(30 * time.Second)
-	if got := c.seat(3).member.Status().Term; got != term {
+	if got := c.testMember(3).member.Status().Term; got != term {
 		t.Errorf("the term has risen from %d to %d", term, got)
 	}
 }

@@ -10,21 +10,23 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/integrity"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // compared is a cluster whose members compare their states each second, and whose format version lets them.
 func compared(t *testing.T, n int) *cluster {
 	t.Helper()
-	c := newCluster(t, n, func(c *Config) { c.CompareInterval = time.Second })
+	c := newCluster(t, n, func(c *core.Config) { c.CompareInterval = time.Second })
 	c.leader().apply(put("before", 0))
 	c.until("the format version is the newest", func() bool {
-		return !slices.ContainsFunc(c.seats, func(s *seat) bool { return s.member.machine.Format() != format.Newest })
+		return !slices.ContainsFunc(c.members, func(s *testMember) bool { return s.member.machine.Format() != format.Newest })
 	})
 	return c
 }
@@ -39,12 +41,12 @@ func (c *cluster) mishear(followers ...port.MemberID) {
 	}
 }
 
-func (s *seat) corrupt() []uint64 { return s.member.machine.CorruptMembers() }
+func (s *testMember) corrupt() []uint64 { return s.member.machine.CorruptMembers() }
 
 // ended says whether these members have ended, as their state differs, and no others.
 func (c *cluster) ended(ids ...port.MemberID) bool {
-	for _, s := range c.seats {
-		if slices.Contains(ids, s.id) != (s.failed != nil) || s.failed != nil && !errors.Is(s.failed, ErrDiffers) {
+	for _, s := range c.members {
+		if slices.Contains(ids, s.id) != (s.failed != nil) || s.failed != nil && !errors.Is(s.failed, integrity.ErrDiffers) {
 			return false
 		}
 	}
@@ -107,7 +109,7 @@ func TestComparison_WithoutAMajorityTheClusterRefusesChanges(t *testing.T) {
 // A member that lags answers when it comes to the entry in question.
 func TestComparison_FindsAMemberThatLags(t *testing.T) {
 	c := compared(t, 3)
-	l, s := c.elect(1), c.seat(3)
+	l, s := c.elect(1), c.testMember(3)
 	c.mishear(3)
 	s.host.Pause()
 	l.apply(put("misheard", 0))
@@ -125,10 +127,10 @@ func TestComparison_TheAlarmEndsWithTheMember(t *testing.T) {
 	l := c.elect(1)
 	l.apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 3, Alarm: pb.AlarmType_CORRUPT}})
 	c.run(5 * time.Second)
-	if !slices.Equal(l.corrupt(), []uint64{3}) || !c.seat(3).member.Status().Corrupt || l.member.Status().Corrupt {
+	if !slices.Equal(l.corrupt(), []uint64{3}) || !c.testMember(3).member.Status().Corrupt || l.member.Status().Corrupt {
 		t.Fatalf("the alarm names %v", l.corrupt())
 	}
-	l.change(statemachine.Remove, 3)
+	l.change(logentry.Remove, 3)
 	c.until("no alarm is up", func() bool { return len(l.corrupt()) == 0 })
 }
 
@@ -147,9 +149,9 @@ func TestComparison_IsSilentAtRest(t *testing.T) {
 
 // Members of older builds are asked nothing that they don't know.
 func TestComparison_WaitsForTheFormatVersion(t *testing.T) {
-	c := newSeats(t, 3, func(c *Config) { c.CompareInterval = time.Second })
-	c.seat(3).known = format.Comparison - 1
-	for _, s := range c.seats {
+	c := newSeats(t, 3, func(c *core.Config) { c.CompareInterval = time.Second })
+	c.testMember(3).known = format.Comparison - 1
+	for _, s := range c.members {
 		s.open()
 	}
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
@@ -166,7 +168,7 @@ func TestComparison_WaitsForTheFormatVersion(t *testing.T) {
 func TestComparison_OfTheHistory(t *testing.T) {
 	for _, wrong := range []port.MemberID{1, 3} {
 		c := compared(t, 3)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.member.env.Config().CompareInterval, s.member.env.Config().CompareHistory = time.Hour, time.Second
 		}
 		l := c.elect(2)
@@ -196,8 +198,8 @@ func TestComparison_ALeaderThatDiffersHaltsOnce(t *testing.T) {
 	c.elect(2).apply(put("misheard", 0))
 	l := c.elect(1)
 	c.until("it proposes the alarm", func() bool { return l.member.Status().PendingProposals > 0 })
-	l.turn(func() { l.member.Dismissed(2) })
-	if !errors.Is(l.failed, ErrRemoved) || !errors.Is(l.member.Status().Failed, ErrRemoved) {
+	l.turn(func() { l.member.ReportedRemoved(2) })
+	if !errors.Is(l.failed, membership.ErrRemoved) || !errors.Is(l.member.Status().Failed, membership.ErrRemoved) {
 		t.Errorf("the member halted again, with %v", l.failed)
 	}
 }

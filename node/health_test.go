@@ -5,20 +5,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/health"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-func (s *seat) health() Health { return s.member.Status().Health }
+func (s *testMember) health() health.Verdict { return s.member.Status().Health }
 
 // delay gives the links of a member, or of all if id is 0, a round trip time.
 func (c *cluster) delay(id port.MemberID, rtt time.Duration) {
-	for _, a := range c.seats {
-		for _, b := range c.seats {
+	for _, a := range c.members {
+		for _, b := range c.members {
 			if a != b && (id == 0 || a.id == id || b.id == id) {
-				slow := world.Weather{DelayLeast: rtt / 2, DelayMost: rtt / 2}
-				c.world.Net().SetLinkWeather(a.host, b.host, slow)
+				slow := world.LinkConditions{MinDelay: rtt / 2, MaxDelay: rtt / 2}
+				c.world.Net().SetConditionsOf(a.host, b.host, slow)
 			}
 		}
 	}
@@ -29,15 +32,15 @@ func TestHealth_AFollowerCutFromTheLeaderRedirects(t *testing.T) {
 	c.elect(1).raised()
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 2 && to == 1 }
 	c.run(2 * time.Second)
-	if h := c.seat(2).health(); h.Cause != NoQuorum || !h.Redirects(0) {
+	if h := c.testMember(2).health(); h.Cause != NoQuorum || !h.Redirects(0) {
 		t.Errorf("the cut member has %+v", h)
 	}
-	if c.seat(1).health().Cause != Healthy || c.seat(3).health().Cause != Healthy {
+	if c.testMember(1).health().Cause != Healthy || c.testMember(3).health().Cause != Healthy {
 		t.Error("the others are unhealthy")
 	}
 	c.lose = nil
 	c.run(500 * time.Millisecond)
-	if h := c.seat(2).health(); h.Cause != Healthy {
+	if h := c.testMember(2).health(); h.Cause != Healthy {
 		t.Errorf("after the heal it has %+v", h)
 	}
 }
@@ -45,9 +48,9 @@ func TestHealth_AFollowerCutFromTheLeaderRedirects(t *testing.T) {
 func TestHealth_OnlyALongStallBesideABetterQuorumIsStuck(t *testing.T) {
 	for stalled, want := range map[int]bool{1: true, 3: false} {
 		c := newCluster(t, 3, nil)
-		l, f := c.elect(1).raised(), c.seat(3)
+		l, f := c.elect(1).raised(), c.testMember(3)
 		for id := 3; id > 3-stalled; id-- {
-			c.seat(port.MemberID(id)).stall(time.Hour)
+			c.testMember(port.MemberID(id)).stall(time.Hour)
 		}
 		l.propose(put("k", 0))
 		c.run(4 * time.Second)
@@ -63,7 +66,7 @@ func TestHealth_OnlyALongStallBesideABetterQuorumIsStuck(t *testing.T) {
 
 func TestHealth_AMemberThatResumesIsNotStuck(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, f := c.elect(1).raised(), c.seat(3)
+	l, f := c.elect(1).raised(), c.testMember(3)
 	f.host.Pause()
 	l.apply(put("k", 0))
 	c.run(10 * time.Second)
@@ -82,7 +85,7 @@ func TestReads_SucceedOverASlowLink(t *testing.T) {
 	for rtt := 700 * time.Millisecond; rtt < 5*time.Second; rtt += 700 * time.Millisecond {
 		c.delay(2, rtt) // in steps, so that the member keeps its leader
 		read := &outcome[*statemachine.View]{}
-		c.seat(2).turn(func() { c.seat(2).member.Linearize(Rank{}, read.is(c)) })
+		c.testMember(2).turn(func() { c.testMember(2).member.Linearize(core.Priority{}, read.is(c)) })
 		c.until("the read ends", read.come)
 		if read.err != nil {
 			t.Fatalf("round trip of %v: %v", rtt, read.err)
@@ -94,7 +97,7 @@ func TestReads_SucceedOverASlowLink(t *testing.T) {
 func TestHealth_TellsASlowLinkFromADeadOne(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
-	f, redirectsCalls := c.seat(2), false
+	f, redirectsCalls := c.testMember(2), false
 	for rtt := 400 * time.Millisecond; rtt <= 4*time.Second; rtt += 400 * time.Millisecond {
 		c.delay(f.id, rtt)
 		for end := c.now() + time.Second; c.world.Step(end); {
@@ -127,7 +130,7 @@ func TestHealth_TellsASlowLinkFromADeadOne(t *testing.T) {
 
 func TestReads_OnlyThoseThatAreRetriedFailAtAStalledMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, f := c.elect(1).raised(), c.seat(2)
+	l, f := c.elect(1).raised(), c.testMember(2)
 	f.stall(2500 * time.Millisecond)
 	l.apply(put("k", 0))
 	c.until("it is stalled", func() bool { return f.health().Cause == WALStalled })
@@ -135,8 +138,8 @@ func TestReads_OnlyThoseThatAreRetriedFailAtAStalledMember(t *testing.T) {
 	l.apply(put("k", 0))
 	var patient, retried outcome[*statemachine.View]
 	f.turn(func() {
-		f.member.Linearize(Rank{}, patient.is(c))
-		f.member.Linearize(Rank{Retries: true}, retried.is(c))
+		f.member.Linearize(core.Priority{}, patient.is(c))
+		f.member.Linearize(core.Priority{Retries: true}, retried.is(c))
 	})
 	c.until("both reads end", func() bool { return patient.come() && retried.come() })
 	if patient.err != nil || retried.err == nil {
@@ -147,13 +150,13 @@ func TestReads_OnlyThoseThatAreRetriedFailAtAStalledMember(t *testing.T) {
 
 func TestRemoval_ReachesAFollowerThatRaftHasLeftBehind(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, removed := c.elect(1).raised(), c.seat(2)
+	l, removed := c.elect(1).raised(), c.testMember(2)
 	c.lose = func(_, to port.MemberID, _ []byte) bool { return to == removed.id }
-	l.changed(statemachine.Remove, removed.id)
+	l.changed(logentry.Remove, removed.id)
 	c.lose = nil
 	write := removed.propose(put("k", 0))
 	c.until("the write ends", write.come)
-	if !errors.Is(write.err, ErrElsewhere) {
+	if !errors.Is(write.err, core.ErrNotProposable) {
 		t.Errorf("the write ends with %v", write.err)
 	}
 }
@@ -169,11 +172,11 @@ func TestRemoval_ReachesAFormerLeaderWithUncommittedEntries(t *testing.T) {
 		c.run(5 * time.Millisecond)
 	}
 	c.until("it steps down", func() bool { return !removed.leads() })
-	c.leader().changed(statemachine.Remove, removed.id)
+	c.leader().changed(logentry.Remove, removed.id)
 	c.lose = nil
 	write := removed.propose(put("k", 0))
 	c.until("the write ends", write.come)
-	if !errors.Is(write.err, ErrElsewhere) {
+	if !errors.Is(write.err, core.ErrNotProposable) {
 		t.Errorf("the write ends with %v", write.err)
 	}
 }
@@ -181,7 +184,7 @@ func TestRemoval_ReachesAFormerLeaderWithUncommittedEntries(t *testing.T) {
 // The leader of a wide-area cluster repeats its surveys, but finds no faster follower.
 func TestHealth_SurveysWithoutAHandoverDivertNoClients(t *testing.T) {
 	for name, fault := range map[string]func(*cluster){
-		"a dead voter": func(c *cluster) { c.seat(3).kill() },
+		"a dead voter": func(c *cluster) { c.testMember(3).kill() },
 		"a cut between followers": func(c *cluster) {
 			c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 3 && to == 2 }
 		},
@@ -195,7 +198,7 @@ func TestHealth_SurveysWithoutAHandoverDivertNoClients(t *testing.T) {
 				c.delay(0, rtt)
 				for range 300 {
 					c.run(tick)
-					if h := c.seat(2).health(); h.Wait != 0 {
+					if h := c.testMember(2).health(); h.Wait != 0 {
 						t.Fatalf("%s, %d voters, RTT %v, at %v: %+v", name, voters, rtt, c.now(), h)
 					}
 				}
@@ -210,11 +213,11 @@ func TestElection_FollowsAStallOfAllDisks(t *testing.T) {
 		l := c.elect(1).raised()
 		l.kill()
 		l.open()
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.stall(10 * time.Second)
 		}
 		c.run(5 * time.Second)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.stall(0)
 		}
 		resumesAt := c.now() + 10*time.Second
@@ -234,8 +237,8 @@ func TestElection_FinishesOnSlowDisks(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		l := c.elect(1).raised()
 		term := l.member.Status().Term
-		c.seat(2).stall(writes[0])
-		c.seat(3).stall(writes[1])
+		c.testMember(2).stall(writes[0])
+		c.testMember(3).stall(writes[1])
 		l.kill()
 		if elections := c.leader().member.Status().Term - term; elections > 5 {
 			t.Errorf("with WAL writes of %v, it took %d elections", writes, elections)
@@ -246,7 +249,7 @@ func TestElection_FinishesOnSlowDisks(t *testing.T) {
 func TestHealth_AnElectionDoesNotHealAMuteMember(t *testing.T) {
 	c := newCluster(t, 5, nil)
 	c.elect(1).raised()
-	mute := c.seat(5)
+	mute := c.testMember(5)
 	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == mute.id }
 	c.until("it redirects", func() bool { return mute.health().Redirects(0) })
 	c.elect(2)
@@ -265,7 +268,7 @@ func TestHealth_ALeaderWithLongerTimeoutsHasHealthyFollowers(t *testing.T) {
 	config.TickInterval, config.ElectionTicks = 800*time.Millisecond, 5
 	for range 300 {
 		c.run(tick / 3)
-		if h := c.seat(2).health(); h.Cause != Healthy {
+		if h := c.testMember(2).health(); h.Cause != Healthy {
 			t.Fatalf("at %v: %+v", c.now(), h)
 		}
 	}
@@ -276,14 +279,14 @@ func TestHealth_ALargeDeleteIsNoFault(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
 	c.run(2 * time.Second)
-	f := c.seat(2)
+	f := c.testMember(2)
 	f.turn(func() {
 		for range 10 {
 			f.member.health.KeysDeleted(100_000)
 		}
 	})
 	f.cut = true
-	for _, want := range []HealthCause{Healthy, NoQuorum} {
+	for _, want := range []health.Cause{Healthy, NoQuorum} {
 		c.run(3 * time.Second)
 		if got := f.member.Status().Health.Cause; got != want {
 			t.Errorf("the verdict is %v, want %v", got, want)
@@ -294,11 +297,11 @@ func TestHealth_ALargeDeleteIsNoFault(t *testing.T) {
 // A member announces that it is ready before the reports of its first leader show a round trip.
 func TestHealth_AMemberThatHasWaitedForItsFirstLeaderIsHealthy(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	early := c.seat(3)
+	early := c.testMember(3)
 	early.open()
 	c.run(5 * time.Second)
-	c.seat(1).open()
-	c.seat(2).open()
+	c.testMember(1).open()
+	c.testMember(2).open()
 	c.until("it knows a leader", func() bool { return early.member.Status().Leader != 0 })
 	for range 20 {
 		if h := early.health(); h.Cause != Healthy || early.leads() {

@@ -8,15 +8,16 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/world"
 )
 
 // Date implements port.Calendar.
-func (s *seat) Date() time.Time { return time.Unix(3600, int64(s.c.now())) }
+func (s *testMember) Date() time.Time { return time.Unix(3600, int64(s.c.now())) }
 
 // pastConfig has a snapshot every few entries, and small segments.
-func pastConfig(keep Retained) func(*Config) {
-	return func(c *Config) {
+func pastConfig(keep core.Retained) func(*core.Config) {
+	return func(c *core.Config) {
 		c.RetainLog, c.SnapshotEntries, c.SegmentBytes, c.RetainBytes, c.CatchUpEntries, c.CatchUpBytes = keep, 12, 4096, 1, 2, 1
 	}
 }
@@ -26,7 +27,7 @@ func putValue(key, value string) *pb.InternalRaftRequest {
 }
 
 // putK gives the key k a value, and returns the revision of that.
-func (s *seat) putK(value string) int64 {
+func (s *testMember) putK(value string) int64 {
 	s.c.t.Helper()
 	return s.apply(putValue("k", value)).Response.(*pb.PutResponse).GetHeader().GetRevision()
 }
@@ -49,7 +50,7 @@ func flipByte(t *testing.T, d *world.Disk, name string, at int64) {
 
 // A follower that lags is sent a snapshot where that is cheaper, however much of the past is kept.
 func TestPast_IsNotForFollowers(t *testing.T) {
-	c := newCluster(t, 1, pastConfig(Retained{Bytes: 1 << 30}))
+	c := newCluster(t, 1, pastConfig(core.Retained{Bytes: 1 << 30}))
 	l := c.elect(1)
 	for i := range 200 {
 		l.apply(putValue("k", strings.Repeat("v", 100)+fmt.Sprint(i)))

@@ -10,16 +10,18 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // fillKeys writes the keys "0" to "9" and waits until all running members have them.
-func (s *seat) fillKeys() {
+func (s *testMember) fillKeys() {
 	for i := range 10 {
 		s.apply(put(fmt.Sprint(i), 0))
 	}
@@ -30,7 +32,7 @@ func (s *seat) fillKeys() {
 func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 	for name, upgraded := range map[string]bool{"new cluster": false, "upgraded cluster": true} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 3, func(c *Config) {
+			c := newCluster(t, 3, func(c *core.Config) {
 				c.CompareInterval = time.Second
 				if upgraded {
 					format12(c)
@@ -39,7 +41,7 @@ func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 			survivor := c.elect(1)
 			survivor.fillKeys()
 			c.config.KnownFormat = 0
-			for _, s := range c.seats {
+			for _, s := range c.members {
 				s.kill()
 				s.open()
 			}
@@ -47,7 +49,7 @@ func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 			hash := survivor.member.machine.Published().DataHash()
 
 			survivor.kill()
-			for _, s := range c.seats[1:] {
+			for _, s := range c.members[1:] {
 				s.wipe()
 				s.open()
 			}
@@ -60,11 +62,11 @@ func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 			if survivor.failed != nil || survivor.member.machine.Published().DataHash() != hash {
 				t.Fatalf("the survivor's data has changed, or it has failed: %v", survivor.failed)
 			}
-			if got := survivor.member.Status().Foreign; len(got) == 0 || !survivor.saysApart() {
+			if got := survivor.member.Status().ForeignPeers; len(got) == 0 || !survivor.saysApart() {
 				t.Errorf("the survivor reports the foreign peers %v", got)
 			}
-			for _, s := range c.seats[1:] {
-				foreign := s.member.Status().Foreign
+			for _, s := range c.members[1:] {
+				foreign := s.member.Status().ForeignPeers
 				if s.holds("9") || len(s.member.machine.CorruptMembers()) > 0 ||
 					!slices.Equal(foreign, []port.MemberID{1}) {
 					t.Errorf("member %v mixes with the survivor, or reports %v", s.id, foreign)
@@ -78,8 +80,8 @@ func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 func TestAdmission_AVoterCountsOnlyOnceItHasStarted(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
-	added := c.addSeat()
-	l.changed(statemachine.AddVoter, added.id)
+	added := c.addMember()
+	l.changed(logentry.AddVoter, added.id)
 	if m, _ := l.member.machine.Member(uint64(added.id)); m.Learner || m.Votes() {
 		t.Fatalf("the new member is %+v", m)
 	}
@@ -96,15 +98,15 @@ func TestAdmission_AVoterCountsOnlyOnceItHasStarted(t *testing.T) {
 func TestAdmission_APendingVoterDoesNotMakeUpForARemovedOne(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
-	added := c.addSeat()
-	l.changed(statemachine.AddVoter, added.id)
-	c.seat(3).cut = true
+	added := c.addMember()
+	l.changed(logentry.AddVoter, added.id)
+	c.testMember(3).cut = true
 	added.open()
 	c.until("it is connected", func() bool { return l.ConnectedFor(added.id) > 0 })
-	removal := statemachine.MemberChange{Kind: statemachine.Remove}
+	removal := logentry.MemberChange{Kind: logentry.Remove}
 	removal.Member.ID = 2
-	o := &outcome[Applied]{}
-	l.turn(func() { l.member.ChangeMembers(Change{MemberChange: removal, Strict: true}, o.is(c)) })
+	o := &outcome[core.Applied]{}
+	l.turn(func() { l.member.ChangeMembers(membership.Change{MemberChange: removal, Strict: true}, o.is(c)) })
 	if c.until("the removal is answered", o.come); o.err != rpctypes.ErrGRPCUnhealthy {
 		t.Errorf("error %v", o.err)
 	}
@@ -112,13 +114,13 @@ func TestAdmission_APendingVoterDoesNotMakeUpForARemovedOne(t *testing.T) {
 
 func TestAdmission_ALateFounderCountsOnceItHasStarted(t *testing.T) {
 	c := newSeats(t, 5, nil)
-	for _, s := range c.seats[:3] {
+	for _, s := range c.members[:3] {
 		s.open()
 	}
 	l := c.elect(1)
-	l.changed(statemachine.Remove, 3)
+	l.changed(logentry.Remove, 3)
 	l.fillKeys()
-	for _, s := range c.seats[3:] {
+	for _, s := range c.members[3:] {
 		s.open()
 		s.counts()
 	}
@@ -130,7 +132,7 @@ func TestAdmission_ALateFounderCountsOnceItHasStarted(t *testing.T) {
 func TestAdmission_AWipedMemberIsRefusedByAnyPeer(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
-	laggard, wiped := c.seat(2), c.seat(3)
+	laggard, wiped := c.testMember(2), c.testMember(3)
 	laggard.cut = true
 	l.fillKeys()
 	l.kill()
@@ -140,7 +142,7 @@ func TestAdmission_AWipedMemberIsRefusedByAnyPeer(t *testing.T) {
 	laggard.open()
 	wiped.open()
 	c.until("the wiped member exits", func() bool { return wiped.failed != nil })
-	if !errors.Is(wiped.failed, ErrBootstrapped) {
+	if !errors.Is(wiped.failed, membership.ErrBootstrapped) {
 		t.Errorf("it exits with %v", wiped.failed)
 	}
 }
@@ -148,8 +150,8 @@ func TestAdmission_AWipedMemberIsRefusedByAnyPeer(t *testing.T) {
 func TestAdmission_SurvivesARestartOfTheNewMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
-	added := c.addSeat()
-	l.changed(statemachine.AddVoter, added.id)
+	added := c.addMember()
+	l.changed(logentry.AddVoter, added.id)
 	c.lose = func(_, to port.MemberID, _ []byte) bool { return to == added.id }
 	added.open()
 	c.until("its disk is admitted", func() bool {
@@ -179,13 +181,13 @@ func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
 			}
 			c.lose = func(from, to port.MemberID, _ []byte) bool { return blocked[from][to] }
 			c.run(time.Duration(random.IntN(1500)) * time.Millisecond)
-			s := c.seats[random.IntN(len(c.seats))]
+			s := c.members[random.IntN(len(c.members))]
 			s.kill()
 			s.open()
 		}
 		c.lose = nil
 		l := c.leader()
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.counts()
 			if got, want := s.member.Status().HistoryID, l.member.Status().HistoryID; got != want {
 				t.Fatalf("seed %d: member %v has history %x, the leader %x", seed, s.id, got, want)
@@ -197,12 +199,12 @@ func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
 // One initial member runs an older build, so the cluster must be one that it can take part in.
 func TestBootstrap_WithAnOlderBuild(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	c.seat(3).known = format.Shadows
-	for _, s := range c.seats {
+	c.testMember(3).known = format.Shadows
+	for _, s := range c.members {
 		s.open()
 	}
 	c.elect(3).fillKeys()
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		st := s.member.Status()
 		if !s.holds("9") || st.HistoryID != 0 || st.Format != format.Shadows {
 			t.Errorf("member %v has history %x and format %d", s.id, st.HistoryID, st.Format)
@@ -214,18 +216,18 @@ func TestBootstrap_WithAnOlderBuild(t *testing.T) {
 // not found a history without it, which it could never join.
 func TestBootstrap_WithAnOlderBuildThatRespondsLate(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	c.seat(3).known = format.Shadows
+	c.testMember(3).known = format.Shadows
 	c.lose = func(from, _ port.MemberID, p []byte) bool {
 		return from == 3 && wire.Kind(p) != wire.KindProbe
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.open()
 	}
 	c.run(10 * time.Second)
 	c.lose = nil
 	c.leader().fillKeys()
 	c.run(10 * time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if s.failed != nil || !s.holds("9") {
 			t.Errorf("member %v has not joined; it has failed with %v", s.id, s.failed)
 		}
@@ -235,26 +237,26 @@ func TestBootstrap_WithAnOlderBuildThatRespondsLate(t *testing.T) {
 // The same backup is restored a second time on two members, while the third goes on.
 func TestHistory_EachRestoreIsAnotherHistory(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.restore("backup")
 		s.open()
 	}
 	c.leader().putK("later")
 	c.run(time.Second)
-	for _, s := range c.seats[:2] {
+	for _, s := range c.members[:2] {
 		s.restore("backup")
 		s.open()
 		c.run(5 * time.Second)
 	}
 	c.run(time.Minute)
-	third := c.seat(3)
+	third := c.testMember(3)
 	if third.failed != nil || third.tellK() != "later, version 2" {
 		t.Fatalf("the third has %q, and has failed with %v", third.tellK(), third.failed)
 	}
 	third.restore("backup")
 	third.open()
 	third.counts()
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if s.failed != nil || s.tellK() != "backup, version 1" {
 			t.Errorf("member %v has %q, and has failed with %v", s.id, s.tellK(), s.failed)
 		}
@@ -263,14 +265,14 @@ func TestHistory_EachRestoreIsAnotherHistory(t *testing.T) {
 
 // Before the first election, such a snapshot differs from the restored one only by its term.
 func TestHistory_AFounderThatSnapshotsAtOnceDoesNotFoundAgain(t *testing.T) {
-	c := newSeats(t, 3, func(c *Config) { c.SnapshotEntries = 1 })
+	c := newSeats(t, 3, func(c *core.Config) { c.SnapshotEntries = 1 })
 	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindRaft }
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.restore("backup")
 		s.open()
 	}
 	c.run(5 * time.Second)
-	s := c.seat(1)
+	s := c.testMember(1)
 	founded := s.member.Progress().Last
 	s.kill()
 	s.open()
@@ -283,15 +285,15 @@ func TestHistory_AFounderThatSnapshotsAtOnceDoesNotFoundAgain(t *testing.T) {
 func TestRepair_IsOneChangeThatTheStateRemembers(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
-	c.seat(3).wipe()
-	successor := c.addSeat()
+	c.testMember(3).wipe()
+	successor := c.addMember()
 	replace := func(old, id port.MemberID) error {
-		o := &outcome[Applied]{}
-		member := statemachine.MemberInfo{
+		o := &outcome[core.Applied]{}
+		member := logentry.MemberInfo{
 			ID: uint64(id), PeerURLs: c.peer(old).PeerURLs, Replaces: uint64(old),
 		}
-		change := statemachine.MemberChange{Kind: statemachine.Replace, Member: member}
-		l.turn(func() { l.member.ChangeMembers(Change{MemberChange: change}, o.is(c)) })
+		change := logentry.MemberChange{Kind: logentry.Replace, Member: member}
+		l.turn(func() { l.member.ChangeMembers(membership.Change{MemberChange: change}, o.is(c)) })
 		c.until("the repair is answered", o.come)
 		return o.err
 	}
@@ -300,7 +302,7 @@ func TestRepair_IsOneChangeThatTheStateRemembers(t *testing.T) {
 	if err != nil || len(members) != 3 || !members[2].Pending || members[2].Replaces != 3 {
 		t.Fatalf("after two requests the members are %+v: %v", members, err)
 	}
-	l.changed(statemachine.Remove, successor.id)
+	l.changed(logentry.Remove, successor.id)
 	if err := replace(3, 99); !errors.Is(err, rpctypes.ErrGRPCMemberNotFound) {
 		t.Errorf("after the operator's removal, the repair is answered %v", err)
 	}
@@ -310,10 +312,10 @@ func TestRepair_IsOneChangeThatTheStateRemembers(t *testing.T) {
 func TestPromote_APendingVoterIsNoLearner(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
-	added := c.addSeat()
-	l.changed(statemachine.AddVoter, added.id)
-	for _, at := range c.seats[:2] {
-		o := at.change(statemachine.Promote, added.id)
+	added := c.addMember()
+	l.changed(logentry.AddVoter, added.id)
+	for _, at := range c.members[:2] {
+		o := at.change(logentry.Promote, added.id)
 		c.until("the promotion is answered", o.come)
 		if !errors.Is(o.err, rpctypes.ErrGRPCMemberNotLearner) {
 			t.Errorf("at member %v: error %v", at.id, o.err)

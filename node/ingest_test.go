@@ -13,35 +13,37 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
 	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // largeKeys is how many values of putLarge the states of these tests have.
 const largeKeys = 200
 
 // lagging returns a leader, and a follower that is cut off and needs its state.
-func lagging(t *testing.T, known format.Version) (l, f *seat) {
-	return laggingAfter(t, known, func(*seat) {})
+func lagging(t *testing.T, known format.Version) (l, f *testMember) {
+	return laggingAfter(t, known, func(*testMember) {})
 }
 
 // laggingAfter is lagging with something that happens to the follower before it is cut off.
-func laggingAfter(t *testing.T, known format.Version, before func(f *seat)) (l, f *seat) {
-	c := newSeats(t, 3, func(c *Config) {
+func laggingAfter(t *testing.T, known format.Version, before func(f *testMember)) (l, f *testMember) {
+	c := newSeats(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		smallFiles(c)
 		c.Limits.ValueMemory, c.ChunkBytes, c.SnapshotEntries = 4000, 2000, 50
 	})
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.known = known
 		s.open()
 	}
-	l, f = c.elect(1), c.seat(3)
+	l, f = c.elect(1), c.testMember(3)
 	c.until("the version is raised", func() bool { return f.member.machine.Format() == known })
 	f.apply(putValue("before", incompressible(-1, 5000)))
 	before(f)
@@ -116,16 +118,16 @@ func TestIntake_LeavesNothingWhereThereIsNoRoom(t *testing.T) {
 
 func TestIntake_HasThePastGiveWay(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
-	for name, before := range map[string]func(*seat){
-		"files of values": func(f *seat) { f.churn(8) },
-		"the log": func(f *seat) {
+	for name, before := range map[string]func(*testMember){
+		"files of values": func(f *testMember) { f.churn(8) },
+		"the log": func(f *testMember) {
 			for range 5 {
 				f.c.leader().outpace()
 			}
 		},
 	} {
-		l, f := laggingAfter(t, format.Newest, func(f *seat) {
-			f.member.env.Config().RetainLog = Retained{For: time.Hour}
+		l, f := laggingAfter(t, format.Newest, func(f *testMember) {
+			f.member.env.Config().RetainLog = core.Retained{For: time.Hour}
 			before(f)
 		})
 		f.cut, f.size = false, f.bytesOf("")+50_000
@@ -136,13 +138,13 @@ func TestIntake_HasThePastGiveWay(t *testing.T) {
 
 // A restored state has the oldest format version, and that stays while the others run an older build.
 func TestIntake_OfARestoredStateHasFiles(t *testing.T) {
-	c := newSeats(t, 3, func(c *Config) { smallFiles(c); c.Limits.ValueMemory, c.ChunkBytes = 4000, 2000 })
-	for _, s := range c.seats[:2] {
+	c := newSeats(t, 3, func(c *core.Config) { smallFiles(c); c.Limits.ValueMemory, c.ChunkBytes = 4000, 2000 })
+	for _, s := range c.members[:2] {
 		s.restoreLarge()
 		s.open()
 		s.member.env.Config().KnownFormat = format.Oldest
 	}
-	l, f := c.leader(), c.seat(3)
+	l, f := c.leader(), c.testMember(3)
 	c.lose = func(_, to port.MemberID, payload []byte) bool {
 		return to == f.id && isAppend(payload) && f.member.machine.Revision() > 1
 	}
@@ -161,18 +163,18 @@ func TestIntake_OfARestoredStateHasFiles(t *testing.T) {
 	f.checkSnapshots()
 }
 
-// restoreLarge gives the seat a state with largeKeys values, as the restore of a backup does.
-func (s *seat) restoreLarge() {
+// restoreLarge gives the member a state with largeKeys values, as the restore of a backup does.
+func (s *testMember) restoreLarge() {
 	s.c.t.Helper()
-	err := WriteBeginning(s.config(), s.ports(), func(o statemachine.Outside) (*statemachine.Machine, error) {
-		state := statemachine.Imported{Revision: largeKeys + 1, Compacted: -1, Outside: o}
+	err := WriteBeginning(s.config(), s.ports(), func(o store.External) (*statemachine.Machine, error) {
+		state := statemachine.Imported{Revision: largeKeys + 1, Compacted: -1, External: o}
 		BeginWith(&state, s.c.config.Bootstrap)
 		im, err := statemachine.NewImporter(state)
 		for i := int64(2); i <= state.Revision && err == nil; i++ {
 			key := fmt.Append(nil, "k", i)
 			kv, _ := proto.Marshal(&mvccpb.KeyValue{Key: key, Value: []byte(incompressible(int(i), 1000)),
 				CreateRevision: i, ModRevision: i, Version: 1})
-			err = im.Add(statemachine.Stored{Revision: statemachine.Revision{Main: i}, Key: key, KeyValue: kv})
+			err = im.Add(statemachine.Stored{Revision: store.Revision{Main: i}, Key: key, KeyValue: kv})
 		}
 		if err != nil {
 			return nil, err
@@ -202,9 +204,9 @@ func TestIntake_StoresTheStreamWhereFilesAreNotAllowed(t *testing.T) {
 
 // withWholeSnapshot is a member that does not run, and whose snapshot has all values whole, as one
 // that an earlier build has received.
-func withWholeSnapshot(t *testing.T, known format.Version) *seat {
-	c := newSeats(t, 1, func(c *Config) { c.Limits.ValuesFrom = 1 << 20 })
-	s := c.seat(1)
+func withWholeSnapshot(t *testing.T, known format.Version) *testMember {
+	c := newSeats(t, 1, func(c *core.Config) { c.Limits.ValuesFrom = 1 << 20 })
+	s := c.testMember(1)
 	s.known = known
 	s.open()
 	c.leader()
@@ -265,7 +267,7 @@ func TestOpen_NeedsNoRoomForValues(t *testing.T) {
 
 // A sync that fails for want of room is no full disk that passes: values may be lost.
 func TestValueFiles_NoRoomInASyncEndsTheMember(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.Limits.ValueMemory = 1 })
+	c := newCluster(t, 1, func(c *core.Config) { c.Limits.ValueMemory = 1 })
 	s := c.leader().raised()
 	s.unsynced = port.ErrNoSpace
 	s.apply(putValue("k", incompressible(1, 1<<20+1)))
@@ -279,7 +281,7 @@ func TestValueFiles_NoRoomInASyncEndsTheMember(t *testing.T) {
 func TestIntake_HasWhatIsLeftOfTheBudget(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	const keys, size = 3000, 90
-	l, f := laggingAfter(t, format.Newest, func(f *seat) {
+	l, f := laggingAfter(t, format.Newest, func(f *testMember) {
 		f.c.config.Limits.SmallFrom = size
 		f.kill()
 		f.open()
@@ -293,7 +295,7 @@ func TestIntake_HasWhatIsLeftOfTheBudget(t *testing.T) {
 	f.c.run(time.Second)
 	f.cut = false
 	l.c.until("the follower is level", level(l, f))
-	if more := f.member.machine.ValuesOutside() - l.member.machine.ValuesOutside(); more < keys*size/2 {
+	if more := f.member.machine.ExternalValues() - l.member.machine.ExternalValues(); more < keys*size/2 {
 		t.Errorf("%d bytes of small values have left the memory", more)
 	}
 }
@@ -301,7 +303,7 @@ func TestIntake_HasWhatIsLeftOfTheBudget(t *testing.T) {
 func TestIntake_WaitsForMemory(t *testing.T) {
 	l, f := lagging(t, format.Newest)
 	old := f.member.machine.Memory()
-	f.member.ports.BothFit = func(bytes int64) error {
+	f.member.ports.CheckSnapshotMemory = func(bytes int64) error {
 		if bytes > old+old/2 {
 			return errors.New("give it more")
 		}
@@ -316,7 +318,7 @@ func TestIntake_WaitsForMemory(t *testing.T) {
 	if level(l, f)() || f.failed != nil || len(warnings) != 1 {
 		t.Fatalf("level: %v; it fails with %v, and warns %q", level(l, f)(), f.failed, f.lines[port.Warn])
 	}
-	f.member.ports.BothFit = func(int64) error { return nil }
+	f.member.ports.CheckSnapshotMemory = func(int64) error { return nil }
 	l.c.until("the follower is level", level(l, f))
 }
 
@@ -324,12 +326,12 @@ func TestIntake_ANearlyEmptyMemberTakesAStateThatMayFit(t *testing.T) {
 	l, f := lagging(t, format.Newest)
 	old := f.member.machine.Memory()
 	doubted := false
-	f.member.ports.BothFit = func(bytes int64) error {
+	f.member.ports.CheckSnapshotMemory = func(bytes int64) error {
 		if bytes < 9*old {
 			return nil
 		}
 		doubted = true
-		return space.ErrDoubtful
+		return space.ErrMayNotFit
 	}
 	f.cut = false
 	l.c.until("the follower is level", level(l, f))
@@ -339,17 +341,17 @@ func TestIntake_ANearlyEmptyMemberTakesAStateThatMayFit(t *testing.T) {
 }
 
 // holdOneState leaves a process too little memory for a second state.
-func (s *seat) holdOneState() {
+func (s *testMember) holdOneState() {
 	old := s.member.machine.Memory()
-	s.member.ports.BothFit = func(bytes int64) error {
+	s.member.ports.CheckSnapshotMemory = func(bytes int64) error {
 		if bytes > old+old/2 {
-			return space.ErrDoubtful
+			return space.ErrMayNotFit
 		}
 		return nil
 	}
 }
 
-func (s *seat) isSpooling() bool { return snapshot.Unfinished(s.disk) > 0 }
+func (s *testMember) isSpooling() bool { return snapshot.Unfinished(s.disk) > 0 }
 
 func TestSpool_CatchesUpWithOneRestart(t *testing.T) {
 	mark.Named("a snapshot that does not fit beside the old state is spooled").Expect(t)
@@ -357,7 +359,7 @@ func TestSpool_CatchesUpWithOneRestart(t *testing.T) {
 	f.holdOneState()
 	f.cut = false
 	l.c.run(15 * time.Second)
-	if !errors.Is(f.failed, ErrReopen) {
+	if !errors.Is(f.failed, core.ErrReopen) {
 		t.Fatalf("the follower fails with %v, and warns %q", f.failed, f.lines[port.Warn])
 	}
 	l.apply(put("later", 0)) // so the leader's next snapshot is not obsolete
@@ -381,7 +383,7 @@ func TestSpool_KeepsTheOldStateIfTheNewOneCannotFit(t *testing.T) {
 	for i := range limit/1000 + 1 {
 		l.apply(put(fmt.Sprintf("%01000d", i), 0)) // keys always stay in memory
 	}
-	f.member.ports.BothFit = func(bytes int64) error {
+	f.member.ports.CheckSnapshotMemory = func(bytes int64) error {
 		if bytes > limit {
 			return errors.New("give it more")
 		}

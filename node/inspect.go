@@ -5,12 +5,12 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
-// Tail describes the end of a member's Raft log, for display.
-type Tail struct {
+// LogTail describes the end of a member's Raft log, for display.
+type LogTail struct {
 	// Last is the index of the last entry, and Durable that of the last fsynced one.
 	Last, Durable uint64
 	// Terms are the terms of the entries up to Last, with 0 for a missing entry.
@@ -19,9 +19,9 @@ type Tail struct {
 	UnsyncedBytes int
 }
 
-// Tail returns the end of the log. Call it within a turn.
-func (m *Member) Tail() Tail {
-	t := Tail{Last: m.log.LastIndex(), Durable: min(m.log.LastIndex(), m.log.SyncedIndex())}
+// LogTail returns the end of the log. Call it within a turn.
+func (m *Member) LogTail() LogTail {
+	t := LogTail{Last: m.log.LastIndex(), Durable: min(m.log.LastIndex(), m.log.SyncedIndex())}
 	n := uint64(len(t.Terms))
 	for i := range min(n, t.Last) {
 		t.Terms[n-1-i] = m.TermOf(t.Last - i)
@@ -43,7 +43,7 @@ type Progress struct {
 	Last uint64
 	// OpenChanges counts the membership changes that are durable, but not known to be committed.
 	OpenChanges int
-	// Departing counts the removed members whose last entry (statemachine.Farewell) is not applied.
+	// Departing counts the removed members whose last entry (statemachine.DepartureDone) is not applied.
 	Departing int
 }
 
@@ -57,9 +57,9 @@ func (m *Member) Progress() Progress {
 	return p
 }
 
-// Matches returns each member's match index, or nil if this member is not the leader. Call it
+// MatchIndexes returns each member's match index, or nil if this member is not the leader. Call it
 // within a turn.
-func (m *Member) Matches() map[port.MemberID]uint64 {
+func (m *Member) MatchIndexes() map[port.MemberID]uint64 {
 	if !m.env.IsLeader() {
 		return nil
 	}
@@ -70,10 +70,10 @@ func (m *Member) Matches() map[port.MemberID]uint64 {
 	return matches
 }
 
-// Books are a member's records of its files, on which it bases retention and garbage collection.
-type Books struct {
+// FileAccounting are a member's records of its files, on which it bases retention and garbage collection.
+type FileAccounting struct {
 	// Segments are the WAL's files, oldest first. SnapshotBytes is the size of the latest snapshot.
-	Segments      []wal.Span
+	Segments      []wal.SegmentInfo
 	SnapshotBytes int64
 	// ReplayBytes is the size of the entries that a restart would apply.
 	ReplayBytes int64
@@ -84,10 +84,10 @@ type Books struct {
 	ValuesInFiles int64
 }
 
-// Books returns the records that the simulator compares with the disks. Call it while no lane runs
+// FileAccounting returns the records that the simulator compares with the disks. Call it while no lane runs
 // a job. The files match only while none has one queued.
-func (m *Member) Books() Books {
-	b := Books{
+func (m *Member) FileAccounting() FileAccounting {
+	b := FileAccounting{
 		Segments:      m.log.Segments(),
 		SnapshotBytes: m.log.Snapshot().Bytes,
 		ReplayBytes:   m.storage.ReplayBytes(),

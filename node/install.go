@@ -5,9 +5,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/node/storage/transfer"
 )
 
 // prepareInstall returns a function that installs the snapshot in msg, or nil if msg has none.
@@ -31,13 +32,13 @@ var (
 // install replaces the state with a received snapshot, which the WAL already records.
 func (m *Member) install(received *transfer.Arrived) {
 	if received.Spooled {
-		m.env.Halt(ErrReopen)
+		m.env.Halt(core.ErrReopen)
 		return
 	}
 	markInstallCompacting.HitIf(m.machine.CompactedTo() < m.machine.CompactRevision())
 	markInstallReading.HitIf(m.reads.Pending() > 0)
 	markInstallProposing.HitIf(m.proposals.Pending() > 0)
-	markInstallWatched.HitIf(m.Watch().Stats().Interests > 0)
+	markInstallWatched.HitIf(m.Watch().Stats().WatchedRanges > 0)
 	m.storage.Install(received)
 	m.assertRaftConfState()
 	m.peersChanged = true
@@ -48,7 +49,7 @@ func (m *Member) install(received *transfer.Arrived) {
 	}
 	m.proposals.SnapshotInstalled()
 	m.reportConfiguration(received.Mark.Index)
-	state := StateMark{Index: received.Mark.Index, Hash: m.machine.StateHash()}
+	state := core.IndexedHash{Index: received.Mark.Index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Installed(state)
 	m.hashCheck.Record(state)
 	m.env.Log(port.Info, "installed snapshot", "snapshot-index", received.Mark.Index, "bytes", received.Bytes)

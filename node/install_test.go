@@ -7,14 +7,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/node/storage/transfer"
 )
 
 // A follower ends after it has read a snapshot back, and before its log records that. The leader must
 // not take it for done, and disbelieve the follower.
 func TestInstall_IsConfirmedWhenTheLogRecordsIt(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	f.cut = true
 	l.outpace()
 	f.cut = false
@@ -35,7 +35,7 @@ func TestInstall_IsConfirmedWhenTheLogRecordsIt(t *testing.T) {
 // no second snapshot is taken, and none of these files is taken for garbage.
 func TestInstall_KeepsTheFilesOfTheReceivedState(t *testing.T) {
 	c := newCluster(t, 3, inFiles)
-	l, f := c.elect(1).raised(), c.seat(3)
+	l, f := c.elect(1).raised(), c.testMember(3)
 	c.run(time.Second)
 	f.cut = true
 	for i := range 40 {

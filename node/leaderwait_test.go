@@ -7,6 +7,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -16,21 +19,21 @@ func TestLeaderless_WhatIsAnswered(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
 	c.run(time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.cut = true
 	}
-	s := c.seat(2)
+	s := c.testMember(2)
 	c.until("member 2 knows no leader", func() bool { return s.member.env.Leader() == 0 })
 	revision := s.member.machine.Revision()
 	failedBefore := s.member.Status().ProposalsFailed // a format upgrade, if it was the first leader
-	proposed, renewed, left := s.propose(put("a", 0)), s.renew(7), &outcome[LeaseTTL]{}
+	proposed, renewed, left := s.propose(put("a", 0)), s.renew(7), &outcome[lease.TTL]{}
 	read := &outcome[*statemachine.View]{}
 	s.turn(func() {
-		s.member.Linearize(Rank{}, read.is(c))
+		s.member.Linearize(core.Priority{}, read.is(c))
 		s.member.TimeToLive(7, left.is(c))
 	})
 	c.until("all are answered", func() bool { return proposed.come() && renewed.come() && read.come() && left.come() })
-	if !errors.Is(proposed.err, ErrNotProposed) || !CertainlyNotApplied(proposed.err) {
+	if !errors.Is(proposed.err, core.ErrNotProposed) || !request.CertainlyNotApplied(proposed.err) {
 		t.Errorf("a proposal: %v", proposed.err)
 	}
 	if !errors.Is(read.err, rpctypes.ErrGRPCTimeout) {
@@ -42,7 +45,7 @@ func TestLeaderless_WhatIsAnswered(t *testing.T) {
 	if st := s.member.Status(); st.ReadsFailed != 1 || st.ProposalsFailed != failedBefore+1 {
 		t.Errorf("%d failed reads and %d failed proposals are counted, want one each", st.ReadsFailed, st.ProposalsFailed)
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.cut = false
 	}
 	c.leader()
@@ -56,19 +59,19 @@ func TestLeaderless_WhatIsAnswered(t *testing.T) {
 func TestLeaderless_WhatWasSentMayBeApplied(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	old := c.elect(1)
-	s := c.seat(2)
+	s := c.testMember(2)
 	forwarded := s.propose(put("a", 0))
 	own := old.propose(put("b", 0))
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.cut = true
 	}
 	c.until("both are answered", func() bool { return forwarded.come() && own.come() })
-	for _, o := range []*outcome[Applied]{forwarded, own} {
-		if o.err == nil || CertainlyNotApplied(o.err) || !errors.Is(o.err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
+	for _, o := range []*outcome[core.Applied]{forwarded, own} {
+		if o.err == nil || request.CertainlyNotApplied(o.err) || !errors.Is(o.err, rpctypes.ErrGRPCTimeoutDueToLeaderFail) {
 			t.Errorf("%v", o.err)
 		}
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.cut = false
 	}
 	c.leader()
@@ -79,7 +82,7 @@ func TestLeaderless_WhatWasSentMayBeApplied(t *testing.T) {
 func TestLeaderless_AwaitLeader(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
-	s := c.seat(2)
+	s := c.testMember(2)
 	await := func() *outcome[struct{}] {
 		o := &outcome[struct{}]{}
 		s.turn(func() { s.member.AwaitLeader(func(err error) { o.is(c)(struct{}{}, err) }) })
@@ -97,7 +100,7 @@ func TestLeaderless_AwaitLeader(t *testing.T) {
 	if came.err != nil || s.member.Status().Leader == 0 {
 		t.Errorf("there is a leader: %v", came.err)
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.cut = true
 	}
 	c.until("member 2 knows no leader", func() bool { return s.member.env.Leader() == 0 })
@@ -111,7 +114,7 @@ func TestLeaderless_AwaitLeader(t *testing.T) {
 		t.Errorf("much later: %v, %v", o.come(), o.err)
 	}
 	waits := &outcome[struct{}]{}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.cut = false
 	}
 	c.leader()

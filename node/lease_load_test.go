@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -19,9 +19,9 @@ func TestLease_ARenewalWaitsWhileLeadershipIsHandedOver(t *testing.T) {
 	checkpoint := &pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: 7, Remaining_TTL: 30}}}
 	l.apply(&pb.InternalRaftRequest{LeaseCheckpoint: checkpoint})
 	l = c.elect(2) // it has loaded the checkpoint
-	c.seat(3).cut = true
+	c.testMember(3).cut = true
 	l.turn(func() { l.member.raft.TransferLeader(3) })
-	own, asked := l.renew(7), c.seat(1).renew(7)
+	own, asked := l.renew(7), c.testMember(1).renew(7)
 	begun, turns := c.now(), 0
 	for ; !own.come() || !asked.come(); turns++ {
 		if turns == 10_000 || !c.world.Step(c.now()+time.Minute) {
@@ -42,16 +42,16 @@ func TestLease_ARenewalWaitsWhileLeadershipIsHandedOver(t *testing.T) {
 // clients may propose.
 func TestLease_CheckpointsAreTakenBackTogether(t *testing.T) {
 	const n = 1100
-	c := newCluster(t, 3, func(c *Config) { c.MaxPendingRequests, c.Limits.CheckpointsPerRequest = 2*n, n-100 })
+	c := newCluster(t, 3, func(c *core.Config) { c.MaxPendingRequests, c.Limits.CheckpointsPerRequest = 2*n, n-100 })
 	l := c.elect(1)
 	c.run(tick) // the bootstrap ends
 	checkpoint := &pb.LeaseCheckpointRequest{}
 	l.turn(func() {
 		for id := range int64(n) {
-			l.member.Propose(Rank{}, grant(id+1, 600), func(Applied, error) {})
+			l.member.Propose(core.Priority{}, grant(id+1, 600), func(core.Applied, error) {})
 			checkpoint.Checkpoints = append(checkpoint.Checkpoints, &pb.LeaseCheckpoint{ID: id + 1, Remaining_TTL: 300})
 		}
-		l.member.Propose(Rank{}, &pb.InternalRaftRequest{LeaseCheckpoint: checkpoint}, func(Applied, error) {})
+		l.member.Propose(core.Priority{}, &pb.InternalRaftRequest{LeaseCheckpoint: checkpoint}, func(core.Applied, error) {})
 	})
 	l = c.elect(2)
 	renewed := &outcome[int64]{}
@@ -79,13 +79,13 @@ func TestLease_CheckpointsAreTakenBackTogether(t *testing.T) {
 // Clients that read as much as a member takes do not keep leases from being renewed.
 func TestLease_RenewalsDoNotWaitForReads(t *testing.T) {
 	const reads = 3
-	c := newCluster(t, 3, func(c *Config) { c.MaxPendingRequests = reads })
+	c := newCluster(t, 3, func(c *core.Config) { c.MaxPendingRequests = reads })
 	l := c.elect(1)
 	l.apply(grant(7, 60))
 	refused := 0
 	var read func()
 	read = func() {
-		l.member.Linearize(Rank{}, func(v *statemachine.View, err error) {
+		l.member.Linearize(core.Priority{}, func(v *statemachine.View, err error) {
 			if err != nil {
 				refused++
 				return

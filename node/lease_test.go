@@ -10,14 +10,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/lease"
-	"github.com/detcd/detcd/node/internal/request"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 const tick = core.DefaultTickInterval
@@ -31,7 +31,7 @@ func TestLease_QuestionsGoOnToTheNextLeader(t *testing.T) {
 	old := c.elect(1)
 	old.apply(grant(7, 60))
 	old.cut = true
-	fromOld, fromOther := old.renew(7), c.seat(2).renew(7)
+	fromOld, fromOther := old.renew(7), c.testMember(2).renew(7)
 	c.leader()
 	c.until("the other member's question is answered", fromOther.come)
 	old.cut = false
@@ -69,14 +69,14 @@ func TestLease_ABoundRequestOfAnotherTermIsDropped(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1)
 	l.apply(grant(7, 60))
-	o := &outcome[Applied]{}
+	o := &outcome[core.Applied]{}
 	l.turn(func() {
-		standing := l.member.Status().Standing
+		standing := l.member.Status().RaftState
 		former := standing
 		former.Term--
-		l.member.env.SetStanding(former)
+		l.member.env.SetRaftState(former)
 		l.member.proposals.ProposeInTerm(revoke(7), o.is(c))
-		l.member.env.SetStanding(standing)
+		l.member.env.SetRaftState(standing)
 	})
 	c.run(time.Second)
 	if !errors.Is(o.err, request.ErrTermChanged) || !l.has(7) {
@@ -90,8 +90,8 @@ func TestLease_ExpiryIsBoundToItsTerm(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	forwards := 0
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if MessageKind(payload) == "forward" {
-			if b, err := statemachine.Decode(payload[1:], format.Newest); err == nil && len(request.RevokedLeases(b.Requests)) > 0 {
+		if wire.MessageKind(payload) == "forward" {
+			if b, err := logentry.Decode(payload[1:], format.Newest); err == nil && len(request.RevokedLeases(b.Requests)) > 0 {
 				forwards++
 			}
 		}
@@ -144,7 +144,7 @@ func TestLease_AnEndThatIsLostIsMadeAnewByTheNextLeader(t *testing.T) {
 	c.leader()
 	c.lose, old.cut = nil, false
 	promoted := c.now()
-	c.until("the lease ends", func() bool { return !c.seat(2).has(7) })
+	c.until("the lease ends", func() bool { return !c.testMember(2).has(7) })
 	// Its TTL, as nothing of it was checkpointed, and the time that an election takes.
 	if d := c.since(promoted); d < 3*time.Second {
 		t.Errorf("the next leader gave it only %v", d)
@@ -153,7 +153,7 @@ func TestLease_AnEndThatIsLostIsMadeAnewByTheNextLeader(t *testing.T) {
 		t.Errorf("the deposed leader holds on to %d proposals of its term", n)
 	}
 	c.run(10 * time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if ends := s.revokes(7); len(ends) != 1 || ends[0].batch.Proposer == 1 {
 			t.Errorf("member %d saw these ends: %v", s.id, ends)
 		}
@@ -167,7 +167,7 @@ func TestLease_ANewLeaseIsNotEndedForTheOldOne(t *testing.T) {
 	l.apply(grant(7, 2))
 	c.run(1900 * time.Millisecond)
 	c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
-	first, second := c.seat(1).propose(revoke(7)), c.seat(1).propose(grant(7, 30))
+	first, second := c.testMember(1).propose(revoke(7)), c.testMember(1).propose(grant(7, 30))
 	c.run(500 * time.Millisecond)
 	c.lose = nil
 	c.until("both are applied", func() bool { return first.come() && second.come() })
@@ -183,7 +183,7 @@ func TestLease_ANewLeaseIsNotEndedForTheOldOne(t *testing.T) {
 // The same, where the old lease's end was about to be proposed already, and waited for room in the log.
 func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
 	mark.Named("another request revokes a lease while its expiry is queued").Expect(t)
-	c := newCluster(t, 3, func(cfg *Config) { cfg.Limits.BatchesUnderWay = 2 })
+	c := newCluster(t, 3, func(cfg *core.Config) { cfg.Limits.BatchesInFlight = 2 })
 	l := c.elect(1)
 	l.apply(grant(7, 2))
 	c.run(1900 * time.Millisecond)
@@ -193,7 +193,7 @@ func TestLease_ANewLeaseIsNotEndedByAnEndThatWaited(t *testing.T) {
 		c.run(10 * time.Millisecond)
 	}
 	c.until("the end waits for room", l.member.proposals.QueuedInTerm)
-	first, second := c.seat(2).propose(revoke(7)), c.seat(2).propose(grant(7, 30))
+	first, second := c.testMember(2).propose(revoke(7)), c.testMember(2).propose(grant(7, 30))
 	c.until("the leader has the client's requests in its log", func() bool { return l.member.appender.Revoking(7) })
 	c.lose = nil
 	c.until("both are applied", func() bool { return first.come() && second.come() })
@@ -219,15 +219,15 @@ func TestLease_ANewLeaseGetsNoCheckpointOfTheOldOne(t *testing.T) {
 		{"the checkpoint waits", 12, 40, true},
 	} {
 		t.Run(one.name, func(t *testing.T) {
-			c := newCluster(t, 3, func(c *Config) {
-				c.LeaseCheckpointInterval, c.Limits.BatchesUnderWay = 10*time.Second, 2
+			c := newCluster(t, 3, func(c *core.Config) {
+				c.LeaseCheckpointInterval, c.Limits.BatchesInFlight = 10*time.Second, 2
 			})
 			l := c.elect(1)
 			l.apply(grant(7, one.oldTTL))
 			l.apply(grant(8, 100)) // its checkpoint is in the same request
 			c.run(10*time.Second - 2*tick)
 			c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
-			first, second := c.seat(2).propose(revoke(7)), c.seat(2).propose(grant(7, one.newTTL))
+			first, second := c.testMember(2).propose(revoke(7)), c.testMember(2).propose(grant(7, one.newTTL))
 			if c.run(10 * time.Millisecond); one.waits {
 				l.propose(put("a", 0))
 				l.propose(put("b", 0))
@@ -276,7 +276,7 @@ func TestLease_ARefusedEndIsTriedAgain(t *testing.T) {
 }
 
 func TestLease_RemainingTTLOutlivesLeaders(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.LeaseCheckpointInterval = 2 * time.Second })
+	c := newCluster(t, 3, func(c *core.Config) { c.LeaseCheckpointInterval = 2 * time.Second })
 	old := c.elect(1)
 	old.apply(grant(7, 30))
 	granted := c.now()
@@ -289,7 +289,7 @@ func TestLease_RemainingTTLOutlivesLeaders(t *testing.T) {
 			t.Errorf("after %d s and %d changes: %+v", spent, leader, at)
 		}
 	}
-	c.until("the lease ends", func() bool { return !c.seat(1).has(7) })
+	c.until("the lease ends", func() bool { return !c.testMember(1).has(7) })
 	if d := c.since(granted); d < 30*time.Second || d > 36*time.Second {
 		t.Errorf("it ended after %v", d)
 	}
@@ -298,13 +298,13 @@ func TestLease_RemainingTTLOutlivesLeaders(t *testing.T) {
 // A renewal that is acknowledged holds under the next leader, too: a checkpoint from before it is taken back first.
 func TestLease_RenewalTakesBackTheCheckpoint(t *testing.T) {
 	for _, through := range []port.MemberID{1, 2} {
-		c := newCluster(t, 3, func(c *Config) { c.LeaseCheckpointInterval = 2 * time.Second })
+		c := newCluster(t, 3, func(c *core.Config) { c.LeaseCheckpointInterval = 2 * time.Second })
 		l := c.elect(1)
 		l.apply(grant(7, 10))
-		c.until("a checkpoint is applied", func() bool { held, _ := c.seat(3).lease(7); return held.Remaining > 0 && held.Remaining < 7 })
+		c.until("a checkpoint is applied", func() bool { held, _ := c.testMember(3).lease(7); return held.Remaining > 0 && held.Remaining < 7 })
 		asked := c.now()
-		o := c.seat(through).renew(7)
-		again := c.seat(3).renew(7)
+		o := c.testMember(through).renew(7)
+		again := c.testMember(3).renew(7)
 		c.until("the renewals are answered", func() bool { return o.come() && again.come() })
 		if o.value != 10 || again.value != 10 || o.err != nil || again.err != nil {
 			t.Fatalf("TTL %d and %d, errors %v and %v", o.value, again.value, o.err, again.err)
@@ -326,10 +326,10 @@ func TestLease_RenewalTakesBackTheCheckpoint(t *testing.T) {
 
 // A new leader may have what was acknowledged in its log, and not know yet that it is committed.
 func TestLease_ANewLeaderCatchesUpBeforeItKeepsDeadlines(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.LeaseCheckpointInterval = 2 * time.Second })
+	c := newCluster(t, 3, func(c *core.Config) { c.LeaseCheckpointInterval = 2 * time.Second })
 	l := c.elect(1)
 	l.apply(grant(7, 10))
-	c.until("a checkpoint is applied", func() bool { held, _ := c.seat(3).lease(7); return held.Remaining > 0 && held.Remaining < 5 })
+	c.until("a checkpoint is applied", func() bool { held, _ := c.testMember(3).lease(7); return held.Remaining > 0 && held.Remaining < 5 })
 	appends := 0
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		if from != 1 || appends == 2 {
@@ -343,7 +343,7 @@ func TestLease_ANewLeaderCatchesUpBeforeItKeepsDeadlines(t *testing.T) {
 	o := l.renew(7)
 	c.until("the renewal is answered", o.come)
 	for _, id := range []port.MemberID{2, 3} {
-		if held, _ := c.seat(id).lease(7); held.Remaining == 0 {
+		if held, _ := c.testMember(id).lease(7); held.Remaining == 0 {
 			t.Fatalf("member %d has applied it: nothing is tried", id)
 		}
 	}
@@ -358,7 +358,7 @@ func TestLease_ANewLeaderCatchesUpBeforeItKeepsDeadlines(t *testing.T) {
 
 // A checkpoint that is on its way when a renewal comes would be the last word of the log, if it were not taken back.
 func TestLease_RenewalTakesBackACheckpointOnItsWay(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.LeaseCheckpointInterval = 2 * time.Second })
+	c := newCluster(t, 3, func(c *core.Config) { c.LeaseCheckpointInterval = 2 * time.Second })
 	l := c.elect(1)
 	c.until("the format version is raised", func() bool { return l.member.machine.Format() == format.Newest })
 	l.apply(grant(7, 10))
@@ -391,7 +391,7 @@ func TestLease_RepeatedAndLateMessages(t *testing.T) {
 		}
 		return false
 	}
-	f := c.seat(2)
+	f := c.testMember(2)
 	first := f.renew(7)
 	c.until("the renewal is answered", first.come)
 	c.run(4 * time.Second)
@@ -444,7 +444,7 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 		}
 		return false
 	}
-	o := c.seat(2).renew(7)
+	o := c.testMember(2).renew(7)
 	c.until("the renewal is answered", o.come)
 	if o.value != 60 || lost[wire.KindLease] != 1 || lost[wire.KindLeaseResp] != 1 {
 		t.Errorf("TTL %d, error %v, lost %v", o.value, o.err, lost)
@@ -457,22 +457,22 @@ func TestLease_LostMessagesAreSentAgain(t *testing.T) {
 func TestLease_QuestionsEndWithTheMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).apply(grant(7, 60))
-	f := c.seat(2)
+	f := c.testMember(2)
 	f.cut = true
 	o := f.renew(7)
 	f.turn(func() { f.member.Stop(func() {}) })
-	if !o.come() || !errors.Is(o.err, ErrStopped) {
+	if !o.come() || !errors.Is(o.err, core.ErrStopped) {
 		t.Errorf("came: %v, error %v", o.come(), o.err)
 	}
-	if o = f.renew(7); !errors.Is(o.err, ErrStopped) {
+	if o = f.renew(7); !errors.Is(o.err, core.ErrStopped) {
 		t.Errorf("after the stop: error %v", o.err)
 	}
 }
 
 func TestLease_TooManyQuestionsAreRefused(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.MaxPendingLeaseAsks = 3 })
+	c := newCluster(t, 3, func(c *core.Config) { c.MaxPendingLeaseOps = 3 })
 	c.elect(1)
-	f := c.seat(2)
+	f := c.testMember(2)
 	f.cut = true
 	for i := range 5 {
 		if o := f.renew(7); (i >= 3) != errors.Is(o.err, rpctypes.ErrGRPCRequestTooManyRequests) {
@@ -486,7 +486,7 @@ func TestLease_ManyMembersChooseIDsThatDiffer(t *testing.T) {
 	c.elect(1)
 	seen := map[int64]bool{}
 	for round := range 2 {
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			for range 50 {
 				id := s.apply(grant(0, 60)).Response.(*pb.LeaseGrantResponse).GetID()
 				if id <= 0 || seen[id] {
@@ -496,7 +496,7 @@ func TestLease_ManyMembersChooseIDsThatDiffer(t *testing.T) {
 			}
 		}
 		if round == 0 {
-			s := c.seat(3)
+			s := c.testMember(3)
 			s.kill()
 			s.open()
 			c.run(time.Second)
@@ -506,11 +506,11 @@ func TestLease_ManyMembersChooseIDsThatDiffer(t *testing.T) {
 
 func TestLease_ManyEndInOrderAndWithoutHaste(t *testing.T) {
 	const most, n = 500, 1500
-	c := newCluster(t, 3, func(c *Config) { c.Limits.ExpiriesPerTick = most })
+	c := newCluster(t, 3, func(c *core.Config) { c.Limits.ExpiriesPerTick = most })
 	l := c.elect(1)
 	l.turn(func() {
 		for i := range int64(n) {
-			l.member.Propose(Rank{}, grant(i+1, 2), func(Applied, error) {})
+			l.member.Propose(core.Priority{}, grant(i+1, 2), func(core.Applied, error) {})
 		}
 	})
 	c.until("they are granted", func() bool { return l.member.leaseLeader.Counts().Granted == n })
@@ -541,7 +541,7 @@ func TestLease_IsCounted(t *testing.T) {
 		l.apply(grant(int64(id+1), ttl))
 	}
 	l.apply(revoke(2))
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		c.until("a lease is renewed", s.renew(1).come)
 	}
 	c.run(3 * time.Second)

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -16,7 +18,7 @@ func TestLeaseHold_SurvivesAShortQuorumLoss(t *testing.T) {
 		l.apply(grant(7, 2))
 		for i := range 60 {
 			l.cut = i >= 5 && i < 23
-			c.seat(2).cut = l.cut
+			c.testMember(2).cut = l.cut
 			if i%6 == 0 {
 				l.renew(7)
 			}
@@ -33,12 +35,12 @@ func TestLeaseHold_WhereverTheRenewalWaits(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		at     port.MemberID
-		change func(*Config)
+		change func(*core.Config)
 	}{
 		{"at the leader", 1, nil},
 		{"forwarded", 2, nil},
-		{"in a full window", 1, func(c *Config) { c.Limits.LeaseMessages = 1 }},
-		{"after a checkpoint", 1, func(c *Config) { c.LeaseCheckpointInterval = time.Second }},
+		{"in a full window", 1, func(c *core.Config) { c.Limits.LeaseMessages = 1 }},
+		{"after a checkpoint", 1, func(c *core.Config) { c.LeaseCheckpointInterval = time.Second }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t, 3, tc.change)
@@ -47,8 +49,8 @@ func TestLeaseHold_WhereverTheRenewalWaits(t *testing.T) {
 			l.apply(grant(8, 3))
 			c.run(3*time.Second - 2*tick)
 			c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == l.id }
-			l.turn(func() { l.member.TimeToLive(8, func(LeaseTTL, error) {}) })
-			o := c.seat(tc.at).renew(7)
+			l.turn(func() { l.member.TimeToLive(8, func(lease.TTL, error) {}) })
+			o := c.testMember(tc.at).renew(7)
 			c.run(5 * tick)
 			if o.come() {
 				t.Fatal("the renewal is answered without a quorum")
@@ -71,12 +73,12 @@ func TestLeaseHold_WhereverTheRenewalWaits(t *testing.T) {
 func TestLeaseHold_BehindManyRequestsAtAFollower(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect(1).raised()
-	f := c.seat(2)
+	f := c.testMember(2)
 	l.apply(grant(7, 3))
 	c.run(3*time.Second - 4*tick)
 	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == l.id }
 	for range 2 * f.member.env.Config().Limits.LeaseMessages {
-		f.turn(func() { f.member.TimeToLive(8, func(LeaseTTL, error) {}) })
+		f.turn(func() { f.member.TimeToLive(8, func(lease.TTL, error) {}) })
 	}
 	o := f.renew(7)
 	c.run(7 * tick)

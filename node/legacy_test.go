@@ -7,30 +7,31 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // These tests cover the rules before format 13, which mixed clusters still use.
 
-func TestNewborn_ALateMemberJoins(t *testing.T) {
+func TestUninitialized_ALateMemberJoins(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
-		c := newSeats(t, 3, func(c *Config) {
+		c := newSeats(t, 3, func(c *core.Config) {
 			format12(c)
 			if snapshot {
 				c.CatchUpEntries, c.CatchUpBytes = 2, 1
 			}
 		})
-		c.seat(1).open()
-		c.seat(2).open()
+		c.testMember(1).open()
+		c.testMember(2).open()
 		l := c.elect(1)
 		for i := range 10 {
 			l.apply(put(fmt.Sprint(i), 0))
 		}
-		late := c.seat(3)
+		late := c.testMember(3)
 		late.open()
 		c.until("the late member has it all", func() bool { return late.holds("9") })
 		if inc := late.member.env.Incarnation(); inc < 10 {
@@ -38,21 +39,21 @@ func TestNewborn_ALateMemberJoins(t *testing.T) {
 		}
 		l.kill()
 		c.elect(2)
-		c.seat(3).apply(put("with two", 0))
+		c.testMember(3).apply(put("with two", 0))
 		late.kill()
 		late.open()
-		c.seat(2).apply(put("again", 0))
+		c.testMember(2).apply(put("again", 0))
 		c.until("it is a member as any other", func() bool { return late.holds("again") })
 	}
 }
 
 // A member that lost its disk and one that lags are a majority, but not of those who have what was acknowledged.
-func TestNewborn_AWipedMemberAndALaggardElectNobody(t *testing.T) {
+func TestUninitialized_AWipedMemberAndALaggardElectNobody(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		c := newCluster(t, 3, format12)
 		l := c.elect(1)
 		c.run(time.Second)
-		laggard, wiped := c.seat(2), c.seat(3)
+		laggard, wiped := c.testMember(2), c.testMember(3)
 		laggard.cut = true
 		for i := range 10 {
 			l.apply(put(fmt.Sprint(i), 0))
@@ -86,19 +87,19 @@ func TestNewborn_AWipedMemberAndALaggardElectNobody(t *testing.T) {
 
 // A wiped member that nobody knows is let in by a leader. It may have voted, and acknowledged what only it and a dead leader had: none of that
 // may count against it.
-func TestNewborn_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
+func TestUninitialized_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 	c := newCluster(t, 5, format12)
 	l := c.elect(1)
 	for i := range 10 {
 		l.apply(put(fmt.Sprint(i), 0))
 	}
-	wiped := c.seat(5)
+	wiped := c.testMember(5)
 	wiped.wipe()
-	for _, s := range c.seats[:4] {
+	for _, s := range c.members[:4] {
 		s.kill()
 	}
 	c.run(hop) // what it has sent is lost
-	for _, s := range c.seats[:4] {
+	for _, s := range c.members[:4] {
 		s.open()
 	}
 	wiped.open()
@@ -115,55 +116,56 @@ func TestNewborn_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 	}
 }
 
-// What a leader vouches by is an entry that came after the question and that a majority has without the newborn. An older one would not do: the
-// newborn may have acknowledged entries after it, and forgotten them.
-func TestVouch_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
+// A leader admits a member by an entry that came after the question and that a majority has without
+// the uninitialized member. An older one would not do: the uninitialized member may have
+// acknowledged entries after it, and forgotten them.
+func TestAdmission_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	c := newSeats(t, 5, format12)
-	for _, s := range c.seats[:4] {
+	for _, s := range c.members[:4] {
 		s.open()
 	}
 	l := c.elect(1)
 	l.apply(put("a", 0))
 	c.run(time.Second)
-	var vouched []uint64
+	var admitted []uint64
 	appends := true
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		if a, err := membership.DecodeProbeResp(payload); to == 5 && wire.Kind(payload) == wire.KindProbeResp && err == nil && a.AdmittedAt != 0 {
-			vouched = append(vouched, a.AdmittedAt)
+			admitted = append(admitted, a.AdmittedAt)
 		}
 		// All but one follower get no entries: the leader and that one are no majority.
 		return !appends && from == 1 && to != 2 && isAppend(payload)
 	}
 	appends = false
 	last := l.member.log.LastIndex()
-	ask := func(life uint64) {
-		l.receive(5, membership.Probe{Life: life}.Encode())
+	ask := func(run uint64) {
+		l.receive(5, membership.Probe{RunID: run}.Encode())
 	}
 	ask(7)
 	c.run(300 * time.Millisecond)
 	ask(7)
-	if l.member.env.Role() != Leader || len(vouched) > 0 {
-		t.Fatalf("role %v; without a majority it vouches by %d", l.member.env.Role(), vouched)
+	if l.member.env.Role() != core.Leader || len(admitted) > 0 {
+		t.Fatalf("role %v; without a majority it admits by %d", l.member.env.Role(), admitted)
 	}
 	appends = true
-	c.until("it vouches", func() bool { return len(vouched) > 0 })
-	if vouched[0] <= last {
-		t.Errorf("it vouches by entry %d, but when it was asked, the log reached up to entry %d", vouched[0], last)
+	c.until("it admits the member", func() bool { return len(admitted) > 0 })
+	if admitted[0] <= last {
+		t.Errorf("it admits by entry %d, but when it was asked, the log reached up to entry %d", admitted[0], last)
 	}
 	ask(7)
-	if vouched[len(vouched)-1] != vouched[0] {
-		t.Errorf("asked again by the same run, it vouches by %d", vouched)
+	if admitted[len(admitted)-1] != admitted[0] {
+		t.Errorf("asked again by the same run, it admits by %d", admitted)
 	}
 	ask(8)
 	c.run(time.Second)
-	if vouched[len(vouched)-1] <= vouched[0] {
-		t.Errorf("asked by another run, it vouches by %d", vouched)
+	if admitted[len(admitted)-1] <= admitted[0] {
+		t.Errorf("asked by another run, it admits by %d", admitted)
 	}
 }
 
 // Members that are without their disks one after the other are no majority of new members.
 func TestDecide_OldAnswersDoNotCount(t *testing.T) {
-	s := newSeats(t, 5, format12).seat(1)
+	s := newSeats(t, 5, format12).testMember(1)
 	s.open()
 	s.isAnswered(2, membership.ProbeResp{})
 	if s.isAnswered(3, membership.ProbeResp{}); !s.newlyBorn() {
@@ -174,12 +176,12 @@ func TestDecide_OldAnswersDoNotCount(t *testing.T) {
 	}
 }
 
-func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
+func TestDecide_BootstrapsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 	fresh, candidate, lives := membership.ProbeResp{}, membership.ProbeResp{Term: 5}, membership.ProbeResp{Term: 5, Bootstrapped: true}
 	for _, x := range []struct {
-		size    int
-		answers []membership.ProbeResp
-		founds  bool // after a while
+		size       int
+		answers    []membership.ProbeResp
+		bootstraps bool // after a while
 	}{
 		{2, nil, false},
 		{2, []membership.ProbeResp{fresh}, true},
@@ -203,16 +205,16 @@ func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 		{5, []membership.ProbeResp{fresh, fresh, fresh, lives}, false},
 	} {
 		c := newSeats(t, x.size, format12)
-		s := c.seat(1)
+		s := c.testMember(1)
 		s.open()
-		for _, peer := range c.seats[1:] {
+		for _, peer := range c.members[1:] {
 			peer.cut = true
 		}
 		s.isAnswered(2, x.answers...)
-		if founded := !s.newlyBorn(); founded != x.founds {
+		if founded := !s.newlyBorn(); founded != x.bootstraps {
 			t.Errorf("of %d members, with the answers %+v: founds the cluster: %v", x.size, x.answers, founded)
 		}
-		if x.founds {
+		if x.bootstraps {
 			if hs := s.member.log.InitialHardState(); len(x.answers) > 0 && slices.Contains(x.answers, candidate) && (hs.GetTerm() != 5 || hs.GetVote() != 1) {
 				t.Errorf("with the answers %+v it begins in term %d, with a vote for %d", x.answers, hs.GetTerm(), hs.GetVote())
 			}
@@ -223,17 +225,17 @@ func TestDecide_FoundsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
 // Two of five founders have not started. Without one of the others, nobody could let them in.
 func TestMembership_ARemovalLeavesAMajorityThatHasBegun(t *testing.T) {
 	c := newSeats(t, 5, format12)
-	for _, s := range c.seats[:3] {
+	for _, s := range c.members[:3] {
 		s.open()
 	}
 	l := c.elect(1)
-	o := l.change(statemachine.Remove, 3)
+	o := l.change(logentry.Remove, 3)
 	if c.until("it is answered", o.come); !errors.Is(o.err, statemachine.ErrNotEnoughStarted) {
 		t.Fatalf("the removal is answered %v", o.err)
 	}
-	c.seat(4).open()
-	c.until("4 is level", level(l, c.seat(4)))
-	c.seat(5).open()
-	l.changed(statemachine.Remove, 3)
+	c.testMember(4).open()
+	c.until("4 is level", level(l, c.testMember(4)))
+	c.testMember(5).open()
+	l.changed(logentry.Remove, 3)
 	l.apply(put("a", 0))
 }

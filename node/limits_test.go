@@ -1,21 +1,22 @@
 package node
 
 import (
+	"github.com/detcd/detcd/node/core"
 	"strings"
 	"testing"
 	"time"
 )
 
 func TestLimits_WhatCanNotWorkIsRefused(t *testing.T) {
-	for want, set := range map[string]func(*Config){
-		"negative":                          func(c *Config) { c.Limits.ReadRounds = -1 },
-		"below the message size of 1048576": func(c *Config) { c.Limits.AppendsUnderWayBytes = 1000 },
-		"exceed the deduplication limit":    func(c *Config) { c.Limits.BatchesUnderWay = 513 },
-		"the peers' limits of 1024":         func(c *Config) { c.Limits.LeaseAsksPerMessage = 1025 },
-		"the peers' limits of 1024 and":     func(c *Config) { c.Limits.LeaseSpan = 257 },
-		"too large for a message":           func(c *Config) { c.ChunkBytes = 1 << 30 },
+	for want, set := range map[string]func(*core.Config){
+		"negative":                          func(c *core.Config) { c.Limits.ReadRounds = -1 },
+		"below the message size of 1048576": func(c *core.Config) { c.Limits.AppendsInFlightBytes = 1000 },
+		"exceed the deduplication limit":    func(c *core.Config) { c.Limits.BatchesInFlight = 513 },
+		"the peers' limits of 1024":         func(c *core.Config) { c.Limits.LeaseOpsPerMessage = 1025 },
+		"the peers' limits of 1024 and":     func(c *core.Config) { c.Limits.LeaseSpan = 257 },
+		"too large for a message":           func(c *core.Config) { c.ChunkBytes = 1 << 30 },
 	} {
-		c := Config{ID: 1, ClusterID: 1}
+		c := core.Config{ID: 1, ClusterID: 1}
 		if _, err := c.WithDefaults(); err != nil {
 			t.Fatal(err)
 		}
@@ -30,10 +31,10 @@ func TestLimits_WhatCanNotWorkIsRefused(t *testing.T) {
 func TestLimits_ALogThatNobodyCanCommitStopsGrowing(t *testing.T) {
 	const most = 50
 	value := strings.Repeat("x", 1000)
-	c := newCluster(t, 3, func(c *Config) { c.RequestTimeout, c.Limits.UncommittedBytes = time.Second, most*len(value) })
+	c := newCluster(t, 3, func(c *core.Config) { c.RequestTimeout, c.Limits.UncommittedBytes = time.Second, most*len(value) })
 	l := c.elect(1)
 	c.run(time.Second)
-	for _, f := range c.seats[1:] {
+	for _, f := range c.members[1:] {
 		f.stall(41 * time.Second)
 	}
 	committed := l.member.log.LastIndex()
@@ -43,10 +44,10 @@ func TestLimits_ALogThatNobodyCanCommitStopsGrowing(t *testing.T) {
 		}
 		c.run(2 * time.Second)
 	}
-	if n := l.member.log.LastIndex() - committed; l.member.env.Role() != Leader || n < most/2 || n > most {
+	if n := l.member.log.LastIndex() - committed; l.member.env.Role() != core.Leader || n < most/2 || n > most {
 		t.Errorf("the member is a %v, with %d entries that are not committed, want up to %d", l.member.env.Role(), n, most)
 	}
-	for _, f := range c.seats[1:] {
+	for _, f := range c.members[1:] {
 		f.stall(0)
 	}
 	c.run(2 * time.Second)

@@ -3,7 +3,7 @@ package node
 import (
 	"testing"
 
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/identity"
 )
 
 // Two members lose all but their lineage, as when the operator empties the data directory and
@@ -14,13 +14,13 @@ func TestLineage_DoesNotOutliveItsWAL(t *testing.T) {
 	survivor.fillKeys()
 	old := survivor.member.Status().HistoryID
 	survivor.kill()
-	for _, s := range c.seats[1:] {
-		left := s.wipe().Content(lineage.Name)
-		s.disk.Put(lineage.Name, left)
+	for _, s := range c.members[1:] {
+		left := s.wipe().Content(identity.Name)
+		s.disk.Put(identity.Name, left)
 		s.open()
 		s.kill()
 	}
-	for _, s := range c.seats[1:] {
+	for _, s := range c.members[1:] {
 		s.open()
 	}
 	if l := c.leader(); l.member.Status().HistoryID == old {

@@ -3,23 +3,23 @@ package node
 import (
 	"fmt"
 
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/health"
-	"github.com/detcd/detcd/node/internal/identity"
-	"github.com/detcd/detcd/node/internal/integrity"
-	"github.com/detcd/detcd/node/internal/lease"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/peer"
-	"github.com/detcd/detcd/node/internal/quota"
-	"github.com/detcd/detcd/node/internal/raftlog"
-	"github.com/detcd/detcd/node/internal/request"
-	"github.com/detcd/detcd/node/internal/shadow"
-	"github.com/detcd/detcd/node/internal/shipper"
-	"github.com/detcd/detcd/node/internal/state"
-	"github.com/detcd/detcd/node/internal/storage"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/health"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/node/peer"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/quota"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/shadow"
+	"github.com/detcd/detcd/node/state"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/wire"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Member is one member of the cluster. It owns the layers, and calls them in order (see DESIGN.md).
@@ -33,7 +33,7 @@ type Member struct {
 	// Components that may change Raft or the state machine get a pointer to these.
 	raft    core.RawNode
 	machine state.Machine
-	scratch statemachine.Scratch // for the entry that is being applied
+	scratch logentry.Scratch // for the entry that is being applied
 
 	views   *state.Views
 	log     *raftlog.Log
@@ -84,7 +84,7 @@ type Member struct {
 	alarmClearer  *quota.AlarmClearer
 	autoCompactor *quota.AutoCompactor
 
-	shipper     *shipper.Shipper
+	uploader    *backup.Uploader
 	shadow      *shadow.Shadow
 	sourceReads *shadow.SourceReads
 	renewalAge  renewalAge
@@ -114,7 +114,7 @@ func (m *Member) Receive(from port.MemberID, payload []byte) {
 		return
 	}
 	if err := m.receive(from, payload); err != nil {
-		m.env.Log(port.Warn, "dropped a message from a peer", "from", from, "kind", MessageKind(payload), "error", err)
+		m.env.Log(port.Warn, "dropped a message from a peer", "from", from, "kind", wire.MessageKind(payload), "error", err)
 	}
 }
 
@@ -238,9 +238,9 @@ func (m *Member) Gone(peer port.MemberID) {
 	}
 }
 
-// Greeted handles a peer's handshake. The network calls it before delivering any message from that
+// PeerConnected handles a peer's handshake. The network calls it before delivering any message from that
 // peer's process.
-func (m *Member) Greeted(from port.MemberID, f port.Formats) {
+func (m *Member) PeerConnected(from port.MemberID, f port.Formats) {
 	if m.env.Err() != nil || m.log.Closing() {
 		return
 	}
@@ -253,9 +253,10 @@ func (m *Member) Greeted(from port.MemberID, f port.Formats) {
 	}
 }
 
-// Dismissed handles a peer's report that this member was removed. It follows that peer's Greeted.
-// One report is enough, unless the peer's data descends from another bootstrap or restore.
-func (m *Member) Dismissed(by port.MemberID) {
+// ReportedRemoved handles a peer's report that this member was removed. It follows that peer's
+// PeerConnected. One report is enough, unless the peer's data descends from another bootstrap or
+// restore.
+func (m *Member) ReportedRemoved(by port.MemberID) {
 	if m.env.Err() != nil || m.log.Closing() {
 		return
 	}

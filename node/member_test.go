@@ -8,21 +8,24 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage"
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Watchers on a member that receives a snapshot hear of the events that it brings, and of nothing when nothing is new.
-func TestMember_TellsItsHubOfNewViews(t *testing.T) {
+func TestMember_TellsItsRegistryOfNewViews(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
 	l := c.elect(1)
 	l.apply(put("a", 0))
-	f := c.seat(3)
+	f := c.testMember(3)
 	c.run(time.Second)
 	woken := 0
-	i := watch.NewInterest([]byte("a"), nil, func() { woken++ })
-	other := watch.NewInterest([]byte("z"), nil, func() {})
+	i := watch.NewWatchedRange([]byte("a"), nil, func() { woken++ })
+	other := watch.NewWatchedRange([]byte("z"), nil, func() {})
 	f.turn(func() {
 		f.member.Watch().Attach(i, f.member.views.Published().Revision()+1)
 		f.member.Watch().Attach(other, f.member.views.Published().Revision()+1)
@@ -41,7 +44,7 @@ func TestMember_TellsItsHubOfNewViews(t *testing.T) {
 		l.apply(put("b", 0))
 		l.apply(put("a", 0))
 	}
-	c.run(AwaitedTicks * tick)
+	c.run(storage.AwaitedTicks * tick)
 	l.apply(put("a", 0))
 	c.run(time.Second)
 	installed := f.member.log.Snapshot().Index
@@ -69,16 +72,16 @@ func TestMember_ACompactionInABatchMarksOnlyWhomTheBatchConcerns(t *testing.T) {
 	l := c.elect(1)
 	l.apply(put("a", 0))
 	c.run(time.Second)
-	type watchers struct{ a, b, other *watch.Interest }
+	type watchers struct{ a, b, other *watch.WatchedRange }
 	var all []watchers
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		w := watchers{
-			watch.NewInterest([]byte("a"), nil, func() {}), watch.NewInterest([]byte("b"), []byte("c"), func() {}),
-			watch.NewInterest([]byte("c"), []byte("d"), func() {}),
+			watch.NewWatchedRange([]byte("a"), nil, func() {}), watch.NewWatchedRange([]byte("b"), []byte("c"), func() {}),
+			watch.NewWatchedRange([]byte("c"), []byte("d"), func() {}),
 		}
 		all = append(all, w)
 		s.turn(func() {
-			for _, i := range []*watch.Interest{w.a, w.b, w.other} {
+			for _, i := range []*watch.WatchedRange{w.a, w.b, w.other} {
 				s.member.Watch().Attach(i, 3)
 			}
 		})
@@ -86,21 +89,21 @@ func TestMember_ACompactionInABatchMarksOnlyWhomTheBatchConcerns(t *testing.T) {
 	compact := func(revision int64) *pb.InternalRaftRequest {
 		return &pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}}
 	}
-	var last *outcome[Applied]
+	var last *outcome[core.Applied]
 	l.turn(func() {
 		for _, r := range []*pb.InternalRaftRequest{put("a", 0), put("b", 0), compact(4), put("b", 0), put("a", 0), compact(6), put("a", 0)} {
-			last = new(outcome[Applied])
-			l.member.Propose(Rank{}, r, last.is(c))
+			last = new(outcome[core.Applied])
+			l.member.Propose(core.Priority{}, r, last.is(c))
 		}
 	})
 	c.until("the batch is applied", last.come)
 	c.run(time.Second)
-	for i, s := range c.seats {
+	for i, s := range c.members {
 		if v := s.member.views.Published(); v.Revision() != 7 || v.CompactRevision() != 6 {
 			t.Fatalf("member %d is at revision %d, compacted %d", s.id, v.Revision(), v.CompactRevision())
 		}
 		for name, w := range map[string]struct {
-			interest *watch.Interest
+			interest *watch.WatchedRange
 			want     int64
 		}{"a": {all[i].a, 3}, "b": {all[i].b, 4}, "other": {all[i].other, 0}} {
 			if from, _ := w.interest.Take(); from != w.want {
@@ -116,16 +119,16 @@ func TestMember_RequestsMadeInAnswersNeedNoTick(t *testing.T) {
 	l := c.elect(1)
 	c.run(time.Second)
 	start, steps := c.now(), 0
-	var next func(Applied, error)
-	next = func(_ Applied, err error) {
+	var next func(core.Applied, error)
+	next = func(_ core.Applied, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		if steps++; steps < 20 {
-			l.member.Propose(Rank{}, put("a", 0), next)
+			l.member.Propose(core.Priority{}, put("a", 0), next)
 		}
 	}
-	l.turn(func() { l.member.Propose(Rank{}, put("a", 0), next) })
+	l.turn(func() { l.member.Propose(core.Priority{}, put("a", 0), next) })
 	c.until("twenty in a row are applied", func() bool { return steps == 20 })
 	if d := c.since(start); d > tick {
 		t.Errorf("it took %v", d)
@@ -136,28 +139,28 @@ func TestMember_EndsWhenItIsRemoved(t *testing.T) {
 	for _, id := range []uint64{1, 3} {
 		c := newCluster(t, 3, nil)
 		l := c.elect(1)
-		l.change(statemachine.Remove, port.MemberID(id))
-		gone := c.seats[id-1]
+		l.change(logentry.Remove, port.MemberID(id))
+		gone := c.members[id-1]
 		c.until("the removed member ends", func() bool { return gone.failed != nil })
-		if !errors.Is(gone.failed, ErrRemoved) {
+		if !errors.Is(gone.failed, membership.ErrRemoved) {
 			t.Fatalf("member %d failed with %v", id, gone.failed)
 		}
-		if o := gone.propose(put("a", 0)); !errors.Is(o.err, ErrElsewhere) {
+		if o := gone.propose(put("a", 0)); !errors.Is(o.err, core.ErrNotProposable) {
 			t.Errorf("a removed member answers %v", o.err)
 		}
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			if s != gone && s.failed != nil {
 				t.Errorf("member %d failed with %v", s.id, s.failed)
 			}
 		}
 		c.run(5 * time.Second)
-		c.seat(2).apply(put("a", 0))
+		c.testMember(2).apply(put("a", 0))
 		// Started again, it ends again.
 		gone.failed = nil
 		gone.kill()
 		gone.open()
 		c.run(time.Minute)
-		if !errors.Is(gone.failed, ErrRemoved) {
+		if !errors.Is(gone.failed, membership.ErrRemoved) {
 			t.Errorf("started again, member %d failed with %v", id, gone.failed)
 		}
 	}
@@ -166,14 +169,14 @@ func TestMember_EndsWhenItIsRemoved(t *testing.T) {
 // A member that is told of its removal can't know whether the others have applied what it has passed on to them.
 func TestMember_DismissedItDoesNotSayThatRequestsHadNoEffect(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	leader, gone := c.elect(1), c.seat(2)
+	leader, gone := c.elect(1), c.testMember(2)
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return to == gone.id }
 	asked := gone.propose(put("a", 0))
 	c.until("the others have applied it", func() bool { return leader.member.views.Published().Revision() == 2 })
-	gone.turn(func() { gone.member.Dismissed(3) })
+	gone.turn(func() { gone.member.ReportedRemoved(3) })
 	c.until("it is answered", asked.come)
-	if !errors.Is(asked.err, ErrStopped) {
-		t.Errorf("the answer is %v, want %v", asked.err, ErrStopped)
+	if !errors.Is(asked.err, core.ErrStopped) {
+		t.Errorf("the answer is %v, want %v", asked.err, core.ErrStopped)
 	}
 }
 
@@ -183,7 +186,7 @@ func TestMember_ProposalsOutliveALeader(t *testing.T) {
 	old := c.elect(1)
 	old.cut = true
 	fromOld := old.propose(put("a", 0))
-	fromOther := c.seat(2).propose(put("b", 0))
+	fromOther := c.testMember(2).propose(put("b", 0))
 	c.until("the follower's is applied", fromOther.come)
 	old.cut = false
 	c.until("the old leader's is applied", fromOld.come)
@@ -191,7 +194,7 @@ func TestMember_ProposalsOutliveALeader(t *testing.T) {
 		t.Fatal(fromOld.err, fromOther.err)
 	}
 	c.run(5 * time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		r, err := s.member.views.Published().Range(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("c")})
 		if err != nil {
 			t.Fatal(err)
@@ -210,15 +213,15 @@ func TestMember_ProposalsOutliveALeader(t *testing.T) {
 // A start and an election go by without lines that would alarm a person.
 func TestMember_LogsNothingThatOnlyRaftUnderstands(t *testing.T) {
 	const noise = "missing from unstable log"
-	c := newCluster(t, 3, func(c *Config) { c.Limits.RunAheadBytes = 1 })
+	c := newCluster(t, 3, func(c *core.Config) { c.Limits.RunAheadBytes = 1 })
 	l := c.elect(2)
 	c.run(tick)
-	c.seat(3).stall(tick) // it learns of the commit and of a new term while it writes the entry
+	c.testMember(3).stall(tick) // it learns of the commit and of a new term while it writes the entry
 	l.apply(put("a", 0))
 	c.elect(1)
 	c.run(time.Second)
 	quiet := 0
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		for level, lines := range s.lines {
 			for _, line := range lines {
 				switch {

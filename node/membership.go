@@ -8,9 +8,10 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // ClusterVersion is the cluster version that this build proposes: the minor version of the etcd API
@@ -18,9 +19,9 @@ import (
 const ClusterVersion = "3.7.0"
 
 // applyConfChange applies a membership change.
-func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
+func (m *Member) applyConfChange(index, term uint64, p core.DecodedEntry) {
 	before := slices.Clone(m.machine.Members())
-	m.applyChange(index, term, p.Envelope)
+	m.applyChange(index, term, p.Proposal)
 	m.views.UpdateConfState()
 	m.configureRaft()
 	m.peersChanged = true
@@ -35,11 +36,11 @@ func (m *Member) applyConfChange(index, term uint64, p core.Proposal) {
 }
 
 // logMembers logs how the members have changed, with the messages that etcd's log queries look for.
-func (m *Member) logMembers(before []statemachine.MemberInfo) {
+func (m *Member) logMembers(before []logentry.MemberInfo) {
 	after := m.machine.Members()
-	find := func(in []statemachine.MemberInfo, id uint64) int {
+	find := func(in []logentry.MemberInfo, id uint64) int {
 		return slices.IndexFunc(in,
-			func(other statemachine.MemberInfo) bool { return other.ID == id })
+			func(other logentry.MemberInfo) bool { return other.ID == id })
 	}
 	log := func(message, field string, id uint64, more ...any) {
 		fields := []any{"cluster-id", fmt.Sprintf("%x", m.env.Config().ClusterID),
@@ -89,27 +90,27 @@ func (m *Member) configureRaft() {
 
 func (m *Member) reportConfiguration(index uint64) {
 	cs := m.env.RaftConfState()
-	m.ports.Observer.Reconfigured(Configuration{Index: index, Members: m.machine.Members(),
+	m.ports.Observer.Reconfigured(core.Configuration{Index: index, Members: m.machine.Members(),
 		Voters: cs.GetVoters(), Learners: cs.GetLearners()})
 }
 
-// applyChange applies the envelope of a configuration change.
-func (m *Member) applyChange(index, term uint64, envelope *statemachine.Envelope) {
-	if envelope == nil {
+// applyChange applies the proposal of a configuration change.
+func (m *Member) applyChange(index, term uint64, proposal *logentry.Proposal) {
+	if proposal == nil {
 		m.machine.ApplyNothing(index, term)
 		return
 	}
-	results, fresh := m.machine.Apply(index, term, envelope, true)
-	m.appender.EntryApplied(envelope)
-	if fresh && m.proposedHere(envelope) {
-		m.respondToChange(envelope, index, results)
+	results, fresh := m.machine.Apply(index, term, proposal, true)
+	m.appender.EntryApplied(proposal)
+	if fresh && m.proposedHere(proposal) {
+		m.respondToChange(proposal, index, results)
 	}
 }
 
 // respondToChange responds to a membership change once its commit is durable. Otherwise a crash
 // could lose the commit after the operator has acted on it: in a cluster of two, the remaining
 // member would wait forever for the removed member's vote.
-func (m *Member) respondToChange(e *statemachine.Envelope, index uint64, results []statemachine.Result) {
+func (m *Member) respondToChange(e *logentry.Proposal, index uint64, results []statemachine.Result) {
 	respond := func() { m.proposals.Respond(e.Sequence, index, results) }
 	if m.machine.Removed(uint64(m.env.ID())) {
 		m.removal.OnExit(respond)
@@ -155,7 +156,7 @@ func (m *Member) setPeers() {
 // decideVersion proposes the cluster version once, as soon as the leader can. Members wait for it
 // before they serve clients.
 func (m *Member) decideVersion() {
-	if m.env.Role() != Leader || m.env.Stopping() || m.versionProposed || m.machine.ClusterVersion() != "" {
+	if m.env.Role() != core.Leader || m.env.Stopping() || m.versionProposed || m.machine.ClusterVersion() != "" {
 		return
 	}
 	if _, term := m.machine.Applied(); term != m.env.Term() {
@@ -166,8 +167,8 @@ func (m *Member) decideVersion() {
 	}
 	m.versionProposed = true
 	request := &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: ClusterVersion}}
-	statemachine.Itself.Sign(request)
-	m.Propose(core.InternalRank, request, func(_ Applied, err error) {
+	statemachine.MemberCaller.Sign(request)
+	m.Propose(core.InternalPriority, request, func(_ core.Applied, err error) {
 		if err != nil {
 			m.versionProposed = false
 		}

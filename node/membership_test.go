@@ -7,14 +7,15 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Raft asks for a snapshot within ApplyConfChange, as a follower's old entries can't be read just
 // when the leader applies a put and a removal in one turn.
 func TestMembership_ASnapshotWithinAChangeIsWhole(t *testing.T) {
 	c := newCluster(t, 5, keepOnDisk)
-	l, f := c.elect(1).raised(), c.seat(5)
+	l, f := c.elect(1).raised(), c.testMember(5)
 	c.run(time.Second)
 	f.cut = true
 	l.fill(300)
@@ -29,7 +30,7 @@ func TestMembership_ASnapshotWithinAChangeIsWhole(t *testing.T) {
 	log := l.hang(&l.member.ports.WALLane)
 	l.propose(put("a", 0))
 	l.propose(put("b", 0))
-	removal := l.change(statemachine.Remove, 4)
+	removal := l.change(logentry.Remove, 4)
 	c.run(20 * hop)
 	history.release()
 	c.run(5 * hop)
@@ -45,14 +46,14 @@ func TestMembership_ASnapshotWithinAChangeIsWhole(t *testing.T) {
 // An earlier build may have stored a snapshot with the configuration before its last change.
 func TestMembership_AStoredConfigurationIsNotBelieved(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
-	l, f := c.elect(1).raised(), c.seat(3)
+	l, f := c.elect(1).raised(), c.testMember(3)
 	f.cut = true
-	l.member.machine.SetConfState(EncodeConfState(&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}))
+	l.member.machine.SetConfState(core.EncodeConfState(&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}))
 	l.outpace()
 	f.cut = false
 	c.until("3 is level", level(l, f))
 	l.reopened()
-	for _, s := range []*seat{l, f} {
+	for _, s := range []*testMember{l, f} {
 		if got, want := s.voters(), []uint64{1, 2, 3}; !slices.Equal(got, want) {
 			t.Errorf("raft's voters at %d are %v, want %v", s.id, got, want)
 		}

@@ -1,15 +1,15 @@
 package node
 
 import (
-	"github.com/detcd/detcd/node/internal/lease"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // MessageText describes a peer message for traces and stories. It returns only the kind for Raft
 // messages, and for those that have their own decoders.
 func MessageText(payload []byte) string {
-	kind := MessageKind(payload)
+	kind := wire.MessageKind(payload)
 	payload, _, _ = wire.Unseal(payload)
 	switch kind {
 	case "lease", "lease-answer":

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
@@ -37,7 +37,7 @@ func newDrill(c *node.Cluster, seconds int) *offline.Drill {
 func wantDrill(t *testing.T, d *offline.Drill, failure string) {
 	t.Helper()
 	before, _ := d.Sample()
-	_, point, err := d.Run(offline.Means{})
+	_, point, err := d.Run(offline.Resources{})
 	switch {
 	case (err == nil) != (failure == ""), err != nil && !strings.Contains(err.Error(), failure):
 		t.Fatalf("error %v, want %q", err, failure)
@@ -83,7 +83,7 @@ func TestDrill_PassesOnAHealthyCluster(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, _ := node.NewShippingCluster(t, 3)
+			c, _ := node.NewBackupCluster(t, 3)
 			step := 0
 			for range 5 {
 				d := newDrill(c, 60)
@@ -105,7 +105,7 @@ func TestDrill_PassesOnAHealthyCluster(t *testing.T) {
 }
 
 func TestDrill_IgnoresEntriesThatAreNeverUploaded(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 3)
+	c, l := node.NewBackupCluster(t, 3)
 	l.Kill()
 	c.Run(time.Minute)
 	if applied, _ := c.Leader().View().Applied(); applied <= lastHistory(t, c).Catalog.End().Index {
@@ -116,7 +116,7 @@ func TestDrill_IgnoresEntriesThatAreNeverUploaded(t *testing.T) {
 
 func TestDrill_FailsWithoutALogSegment(t *testing.T) {
 	for _, fromEnd := range []int{1, 2} {
-		c, l := node.NewShippingCluster(t, 1)
+		c, l := node.NewBackupCluster(t, 1)
 		for range 2 {
 			l.PutK("v")
 			l.Ships()
@@ -133,34 +133,34 @@ func TestDrill_FailsWithoutALogSegment(t *testing.T) {
 }
 
 func TestDrill_FailsOnABadObjectThatItCanAvoid(t *testing.T) {
-	c, _ := node.NewShippingCluster(t, 1)
+	c, _ := node.NewBackupCluster(t, 1)
 	d := newDrill(c, 0)
-	d.Open = func(catalog *archive.Catalog) (*offline.Shipped, func()) {
-		bad := catalog.Bases[0]
+	d.Open = func(catalog *archive.Catalog) (*offline.BucketReader, func()) {
+		bad := catalog.FullBackups[0]
 		bad.UnixMs++
 		catalog.Add(bad)
 		d.Bucket.(*world.Bucket).Set(bad.Name(), []byte("garbage"))
-		return &offline.Shipped{Bucket: d.Bucket, Catalog: catalog}, func() {}
+		return &offline.BucketReader{Bucket: d.Bucket, Catalog: catalog}, func() {}
 	}
 	wantDrill(t, d, "work around")
 }
 
 func TestDrill_StartsOver(t *testing.T) {
 	t.Run("after pruning", func(t *testing.T) {
-		c, l := node.NewShippingCluster(t, 1)
-		first := lastHistory(t, c).Catalog.Bases[0]
+		c, l := node.NewBackupCluster(t, 1)
+		first := lastHistory(t, c).Catalog.FullBackups[0]
 		d := newDrill(c, 0)
-		d.Open = func(catalog *archive.Catalog) (*offline.Shipped, func()) {
+		d.Open = func(catalog *archive.Catalog) (*offline.BucketReader, func()) {
 			l.PutK("v")
 			l.OwesBase()
 			c.Run(time.Minute)
 			_ = d.Bucket.Remove(first.Name()) // it is gone at the second attempt
-			return &offline.Shipped{Bucket: d.Bucket, Catalog: catalog}, func() {}
+			return &offline.BucketReader{Bucket: d.Bucket, Catalog: catalog}, func() {}
 		}
 		wantDrill(t, d, "")
 	})
 	t.Run("after a gap", func(t *testing.T) {
-		c, l := node.NewShippingCluster(t, 1)
+		c, l := node.NewBackupCluster(t, 1)
 		l.PutK("v")
 		d := newDrill(c, 60)
 		wait := d.Wait
@@ -176,12 +176,12 @@ func TestDrill_StartsOver(t *testing.T) {
 			return true
 		}
 		wantDrill(t, d, "")
-		if spans := lastHistory(t, c).Catalog.Spans(); len(spans) != 2 {
+		if spans := lastHistory(t, c).Catalog.Intervals(); len(spans) != 2 {
 			t.Errorf("there is no gap: %v", spans)
 		}
 	})
 	t.Run("but not forever", func(t *testing.T) {
-		c, _ := node.NewShippingCluster(t, 1)
+		c, _ := node.NewBackupCluster(t, 1)
 		d := newDrill(c, 0)
 		series := ""
 		d.Sample = func() (*inspectpb.BackupState, error) {
@@ -205,8 +205,8 @@ func TestDrill_FailsOnAClonesData(t *testing.T) {
 			return &pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: s}}
 		},
 	} {
-		original, _ := node.NewShippingCluster(t, 1)
-		clone, _ := node.NewShippingCluster(t, 1)
+		original, _ := node.NewBackupCluster(t, 1)
+		clone, _ := node.NewBackupCluster(t, 1)
 		d := newDrill(original, 0)
 		d.Bucket = clone.Bucket()
 		clone.Leader().Apply(request("a"))

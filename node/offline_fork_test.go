@@ -12,12 +12,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 func emptyPut(key string) *pb.InternalRaftRequest {
@@ -27,13 +28,13 @@ func emptyPut(key string) *pb.InternalRaftRequest {
 func keysHash(v *statemachine.View) uint64 { return node.BackupStateOf(v).GetKeysHash() }
 
 // listedFrom lists the last series as detcdutl does for --to-entry.
-func listedFrom(t *testing.T, c *node.Cluster, entry uint64) *offline.Shipped {
+func listedFrom(t *testing.T, c *node.Cluster, entry uint64) *offline.BucketReader {
 	t.Helper()
 	catalog, err := archive.ListFrom(c.Bucket(), lastHistory(t, c).Catalog.History, entry)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &offline.Shipped{Bucket: c.Bucket(), Catalog: catalog}
+	return &offline.BucketReader{Bucket: c.Bucket(), Catalog: catalog}
 }
 
 // withholding lists one object, but does not deliver it.
@@ -49,16 +50,16 @@ func (b withholding) Get(name string) (io.ReadCloser, error) {
 	return b.Bucket.Get(name)
 }
 
-func TestShipped_AnUnreadableSegmentHidesNoFork(t *testing.T) {
+func TestUploaded_AnUnreadableSegmentHidesNoFork(t *testing.T) {
 	for name, test := range map[string]struct {
 		cloneWrites int
-		target      offline.Moment
+		target      offline.RecoveryTarget
 	}{
-		"the clone is ahead":    {10, offline.Moment{}},
-		"the original is ahead": {1, offline.Moment{Revision: 2}},
+		"the clone is ahead":    {10, offline.RecoveryTarget{}},
+		"the original is ahead": {1, offline.RecoveryTarget{Revision: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, l := node.NewShippingCluster(t, 1)
+			c, l := node.NewBackupCluster(t, 1)
 			c.Run(65 * time.Second)
 			clone := l.Clone()
 			for range 5 {
@@ -69,12 +70,12 @@ func TestShipped_AnUnreadableSegmentHidesNoFork(t *testing.T) {
 			clone.Overwrites(test.cloneWrites)
 			clone.Ships()
 			from := lastHistory(t, c)
-			_, _, err := from.StateAt(test.target, statemachine.Outside{})
+			_, _, err := from.StateAt(test.target, store.External{})
 			if !errors.As(err, new(*offline.ForkError)) {
 				t.Fatalf("got %v, want a fork", err)
 			}
 			from.Bucket = withholding{from.Bucket, own.Name()}
-			got, point, err := from.StateAt(test.target, statemachine.Outside{})
+			got, point, err := from.StateAt(test.target, store.External{})
 			if err == nil && keysHash(got.Publish()) == keysHash(clone.View()) {
 				t.Errorf("the clone's data is restored, as %v", point)
 			}
@@ -82,9 +83,9 @@ func TestShipped_AnUnreadableSegmentHidesNoFork(t *testing.T) {
 	}
 }
 
-func TestShipped_AClonesFullBackupIsNotMixedWithTheOriginalsLog(t *testing.T) {
+func TestUploaded_AClonesFullBackupIsNotMixedWithTheOriginalsLog(t *testing.T) {
 	for _, version := range []format.Version{format.FileNames, format.Newest} {
-		c, l := node.NewShippingClusterAt(t, 1, version)
+		c, l := node.NewBackupClusterAt(t, 1, version)
 		c.Run(time.Minute)
 		l.Kill() // for the copy, so both continue in the same term
 		clone := l.Clone()
@@ -102,8 +103,8 @@ func TestShipped_AClonesFullBackupIsNotMixedWithTheOriginalsLog(t *testing.T) {
 		want := keysHash(l.View())
 		l.Apply(emptyPut("original"))
 		l.Ships()
-		got, point, err := listedFrom(t, c, entry).StateAt(offline.Moment{Index: entry},
-			statemachine.Outside{})
+		got, point, err := listedFrom(t, c, entry).StateAt(offline.RecoveryTarget{Index: entry},
+			store.External{})
 		if err == nil && keysHash(got.Publish()) != want {
 			t.Errorf("format %d: %v is a state that neither cluster had", version, point)
 		}
@@ -124,8 +125,8 @@ func (b *firstListFails) List(prefix, after string, visit func(string, int64) bo
 	return b.Bucket.List(prefix, after, visit)
 }
 
-func TestShipped_AnOldCopyLeavesNoLastingFork(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_AnOldCopyLeavesNoLastingFork(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	old := l.Disk().Clone()
 	l.Overwrites(10)
@@ -138,7 +139,7 @@ func TestShipped_AnOldCopyLeavesNoLastingFork(t *testing.T) {
 	l.UseBucket(&firstListFails{Bucket: c.Bucket()})
 	c.Leader().Apply(emptyPut("clone"))
 	c.Run(time.Minute)
-	if l.View().Shipping().History == series {
+	if l.View().BackupProgress().History == series {
 		t.Fatal("the copy has not left the series")
 	}
 	l.Kill()
@@ -150,42 +151,42 @@ func TestShipped_AnOldCopyLeavesNoLastingFork(t *testing.T) {
 	wantDrill(t, newDrill(c, 60), "")
 }
 
-func TestShipped_UsesTheIntactCopyOfARetriedUpload(t *testing.T) {
+func TestUploaded_UsesTheIntactCopyOfARetriedUpload(t *testing.T) {
 	for _, version := range []format.Version{format.FileNames, format.Newest} {
-		c, l := node.NewShippingClusterAt(t, 1, version)
+		c, l := node.NewBackupClusterAt(t, 1, version)
 		c.Run(time.Minute)
 		bucket := c.Bucket().(*world.Bucket)
-		bucket.Trouble.LostAnswers = 1000
+		bucket.Faults.LostAnswers = 1000
 		l.Overwrites(1)
 		c.Run(time.Second)
-		bucket.Trouble.LostAnswers = 0
+		bucket.Faults.LostAnswers = 0
 		l.Ships()
 		retried := lastHistory(t, c).Catalog.Head()
 		l.Overwrites(1)
 		l.Ships()
 		bucket.Set(retried.Name(), []byte("garbage"))
-		_, _, err := listedFrom(t, c, math.MaxUint64).StateAt(offline.Moment{},
-			statemachine.Outside{})
+		_, _, err := listedFrom(t, c, math.MaxUint64).StateAt(offline.RecoveryTarget{},
+			store.External{})
 		if err != nil {
 			t.Errorf("format %d: %v", version, err)
 		}
 	}
 }
 
-func TestShipped_ARestartDuringARepairMakesNoGap(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_ARestartDuringARepairMakesNoGap(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	l.Overwrites(1)
 	l.OwesBase()
 	c.Run(time.Minute)
 	l.EndsNoBase() // a large one takes long
-	if err := c.Bucket().Remove(lastHistory(t, c).Catalog.Bases[1].Name()); err != nil {
+	if err := c.Bucket().Remove(lastHistory(t, c).Catalog.FullBackups[1].Name()); err != nil {
 		t.Fatal(err)
 	}
 	c.Run(time.Minute)
 	l.Overwrites(1)
 	c.Run(10 * time.Second)
-	restoresAs(t, c, offline.Moment{}, 3) // from the older full backup
+	restoresAs(t, c, offline.RecoveryTarget{}, 3) // from the older full backup
 	l.Kill()
 	l.Open()
 	l.EndsNoBase()
@@ -193,12 +194,12 @@ func TestShipped_ARestartDuringARepairMakesNoGap(t *testing.T) {
 	c.Run(10 * time.Second)
 	l.Overwrites(1)
 	c.Run(time.Minute)
-	restoresAs(t, c, offline.Moment{}, 4)
+	restoresAs(t, c, offline.RecoveryTarget{}, 4)
 }
 
 // Each cluster has its own segments with the same ends.
-func TestShipped_OneBranchOfTwinsIsTheOriginal(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_OneBranchOfTwinsIsTheOriginal(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	l.Kill()
 	clone := l.Clone()
@@ -213,7 +214,7 @@ func TestShipped_OneBranchOfTwinsIsTheOriginal(t *testing.T) {
 		l.Ships()
 	}
 	from := lastHistory(t, c)
-	_, _, err := from.StateAt(offline.Moment{}, statemachine.Outside{})
+	_, _, err := from.StateAt(offline.RecoveryTarget{}, store.External{})
 	fork, ok := errors.AsType[*offline.ForkError](err)
 	if !ok {
 		t.Fatalf("got %v, want a fork", err)
@@ -221,7 +222,7 @@ func TestShipped_OneBranchOfTwinsIsTheOriginal(t *testing.T) {
 	var results []string
 	for _, b := range fork.Branches {
 		from.Branch = b.Name
-		got, point, err := from.StateAt(offline.Moment{}, statemachine.Outside{})
+		got, point, err := from.StateAt(offline.RecoveryTarget{}, store.External{})
 		if err != nil {
 			results = append(results, err.Error())
 		} else if keysHash(got.Publish()) == keysHash(l.View()) {
@@ -233,8 +234,8 @@ func TestShipped_OneBranchOfTwinsIsTheOriginal(t *testing.T) {
 	t.Errorf("no branch has the original's state:\n%s", strings.Join(results, "\n"))
 }
 
-func TestShipped_AnUnlinkedBranchRestoresToTheEndOfAnObject(t *testing.T) {
-	c, l := node.NewShippingClusterAt(t, 1, format.FileNames)
+func TestUploaded_AnUnlinkedBranchRestoresToTheEndOfAnObject(t *testing.T) {
+	c, l := node.NewBackupClusterAt(t, 1, format.FileNames)
 	c.Run(65 * time.Second)
 	clone := l.Clone()
 	clone.Overwrites(1)
@@ -242,16 +243,16 @@ func TestShipped_AnUnlinkedBranchRestoresToTheEndOfAnObject(t *testing.T) {
 	l.Overwrites(10)
 	l.Ships()
 	from := lastHistory(t, c)
-	_, _, err := from.StateAt(offline.Moment{}, statemachine.Outside{})
+	_, _, err := from.StateAt(offline.RecoveryTarget{}, store.External{})
 	from.Branch = err.(*offline.ForkError).Branches[0].Name
-	_, _, err = from.StateAt(offline.Moment{Revision: 5}, statemachine.Outside{})
+	_, _, err = from.StateAt(offline.RecoveryTarget{Revision: 5}, store.External{})
 	_, advice, _ := strings.Cut(fmt.Sprint(err), "--to-entry")
 	var before, after uint64
 	if n, _ := fmt.Sscanf(advice, "%d or %d", &before, &after); n != 2 {
 		t.Fatalf("got %v, want two entries", err)
 	}
 	for index, revision := range map[uint64]int64{before: 1, after: 11} {
-		_, point, err := from.StateAt(offline.Moment{Index: index}, statemachine.Outside{})
+		_, point, err := from.StateAt(offline.RecoveryTarget{Index: index}, store.External{})
 		if err != nil || point.Revision != revision {
 			t.Errorf("got %v, error %v; want revision %d", point, err, revision)
 		}

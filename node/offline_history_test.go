@@ -5,22 +5,23 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // stoppedBeforeItsAdmission returns a stopped member whose log has its addition, but does not yet
 // have the admission of its disk.
-func stoppedBeforeItsAdmission(t *testing.T, kind statemachine.MemberChangeKind) *node.Seat {
-	c := node.NewCluster(t, 3, func(c *node.Config) {
+func stoppedBeforeItsAdmission(t *testing.T, kind logentry.MemberChangeKind) *node.TestMember {
+	c := node.NewCluster(t, 3, func(c *core.Config) {
 		c.Limits.AppendBytes = 1
-		c.Limits.AppendsUnderWay = 1
+		c.Limits.AppendsInFlight = 1
 	})
 	l := c.Elect(1)
-	added := c.AddSeat()
+	added := c.AddMember()
 	l.Changed(kind, added.Config().ID)
 	for range 20 {
 		l.Apply(node.Put("k", 0))
@@ -33,12 +34,12 @@ func stoppedBeforeItsAdmission(t *testing.T, kind statemachine.MemberChangeKind)
 	return added
 }
 
-func TestStandAlone_BeforeTheLogHasTheAdmission(t *testing.T) {
-	for _, kind := range []statemachine.MemberChangeKind{
-		statemachine.AddVoter, statemachine.AddLearner,
+func TestForceNewCluster_BeforeTheLogHasTheAdmission(t *testing.T) {
+	for _, kind := range []logentry.MemberChangeKind{
+		logentry.AddVoter, logentry.AddLearner,
 	} {
 		s := stoppedBeforeItsAdmission(t, kind)
-		if _, _, err := offline.StandAlone(s.Config(), s.Ports()); err != nil {
+		if _, _, err := offline.ForceNewCluster(s.Config(), s.Ports()); err != nil {
 			t.Fatal(err)
 		}
 		s.Open()
@@ -47,12 +48,12 @@ func TestStandAlone_BeforeTheLogHasTheAdmission(t *testing.T) {
 }
 
 // A vacant member id would be given to the next empty disk that asks for it.
-func TestRefound_BeforeTheLogHasTheAdmission(t *testing.T) {
-	s := stoppedBeforeItsAdmission(t, statemachine.AddVoter)
+func TestRecoverAsNew_BeforeTheLogHasTheAdmission(t *testing.T) {
+	s := stoppedBeforeItsAdmission(t, logentry.AddVoter)
 	fresh := world.NewDisk()
 	to := node.Ports{WALDisk: fresh, SnapshotDisk: fresh}
-	how := offline.Refounding{Cluster: s.Config().ClusterID}
-	if _, err := offline.Refound(s.Config(), s.Ports(), how, to); err != nil {
+	how := offline.NewClusterOptions{Cluster: s.Config().ClusterID}
+	if _, err := offline.RecoverAsNew(s.Config(), s.Ports(), how, to); err != nil {
 		t.Fatal(err)
 	}
 	s.SetDisk(fresh)
@@ -68,23 +69,23 @@ type noLineage struct{ port.Disk }
 var errInterrupted = errors.New("interrupted")
 
 func (d noLineage) Rename(from, to string) error {
-	if to == lineage.Name {
+	if to == identity.Name {
 		return errInterrupted
 	}
 	return d.Disk.Rename(from, to)
 }
 
-func TestStandAlone_BeginsAHistoryAfterAnInterruption(t *testing.T) {
+func TestForceNewCluster_BeginsAHistoryAfterAnInterruption(t *testing.T) {
 	c := node.NewCluster(t, 3, nil)
 	one := c.Elect(1)
 	old := one.Member().Status().HistoryID
 	one.Kill()
 	ports := one.Ports()
 	ports.WALDisk = noLineage{ports.WALDisk}
-	if _, _, err := offline.StandAlone(one.Config(), ports); !errors.Is(err, errInterrupted) {
+	if _, _, err := offline.ForceNewCluster(one.Config(), ports); !errors.Is(err, errInterrupted) {
 		t.Fatal(err)
 	}
-	if _, _, err := offline.StandAlone(one.Config(), one.Ports()); err != nil {
+	if _, _, err := offline.ForceNewCluster(one.Config(), one.Ports()); err != nil {
 		t.Fatal(err)
 	}
 	one.Open()

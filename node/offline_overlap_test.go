@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // lostKey cannot decrypt the objects that end at an entry or before it.
@@ -30,8 +30,8 @@ func (b lostKey) Get(name string) (io.ReadCloser, error) {
 }
 
 // The final upload has no note, so its entries are uploaded for both keys.
-func TestShipped_ANewRecipientIsNoFork(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_ANewRecipientIsNoFork(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	l.Overwrites(1)
 	l.Ships()
@@ -43,7 +43,7 @@ func TestShipped_ANewRecipientIsNoFork(t *testing.T) {
 	l.Ships()
 	from := listedFrom(t, c, 1)
 	from.Bucket = bucket
-	if _, _, err := from.StateAt(offline.Moment{Revision: 5}, statemachine.Outside{}); err != nil {
+	if _, _, err := from.StateAt(offline.RecoveryTarget{Revision: 5}, store.External{}); err != nil {
 		t.Error(err)
 	}
 }
@@ -64,8 +64,8 @@ func (b foreignKey) Get(name string) (io.ReadCloser, error) {
 }
 
 // The original writes less than its clone, but later, and for a key that the operator omits.
-func TestShipped_ALaterUploadForAnotherKeyIsAFork(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_ALaterUploadForAnotherKeyIsAFork(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	clone := l.Clone()
 	clone.Overwrites(10)
@@ -75,7 +75,7 @@ func TestShipped_ALaterUploadForAnotherKeyIsAFork(t *testing.T) {
 	l.Ships()
 	from := listedFrom(t, c, 1)
 	from.Bucket = bucket
-	if _, _, err := from.StateAt(offline.Moment{Revision: 5}, statemachine.Outside{}); err == nil {
+	if _, _, err := from.StateAt(offline.RecoveryTarget{Revision: 5}, store.External{}); err == nil {
 		t.Error("the clone's state was restored")
 	}
 }
@@ -88,8 +88,8 @@ func (b cutting) Put(name string, _ func(io.Writer) error) (int64, error) {
 	return 0, errors.New("connection reset")
 }
 
-func TestShipped_TheRemainsOfAFailedSegmentAreNoLastingFork(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_TheRemainsOfAFailedSegmentAreNoLastingFork(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	l.UseBucket(cutting{c.Bucket().(*world.Bucket)})
 	l.Overwrites(1)
@@ -101,10 +101,10 @@ func TestShipped_TheRemainsOfAFailedSegmentAreNoLastingFork(t *testing.T) {
 }
 
 // The clone's segment ends after the last upload, and before the leader's term.
-func TestShipped_AnIdleClusterNoticesAClone(t *testing.T) {
+func TestUploaded_AnIdleClusterNoticesAClone(t *testing.T) {
 	for name, writes := range map[string]int{"it stays idle": 0, "it writes later": 1} {
 		t.Run(name, func(t *testing.T) {
-			c, l := node.NewShippingCluster(t, 1)
+			c, l := node.NewBackupCluster(t, 1)
 			c.Run(time.Minute)
 			clone := l.Clone()
 			for range 3 {
@@ -119,8 +119,8 @@ func TestShipped_AnIdleClusterNoticesAClone(t *testing.T) {
 			c.Run(5 * time.Minute)
 			l.Overwrites(writes)
 			c.Run(5 * time.Minute)
-			got, point, err := listedFrom(t, c, math.MaxUint64).StateAt(offline.Moment{},
-				statemachine.Outside{})
+			got, point, err := listedFrom(t, c, math.MaxUint64).StateAt(offline.RecoveryTarget{},
+				store.External{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -132,9 +132,9 @@ func TestShipped_AnIdleClusterNoticesAClone(t *testing.T) {
 }
 
 // The copy's objects have the first entries of the series, and the latest dates.
-func TestShipped_ACopyFromBeforeTheRetentionWindowDoesNoHarm(t *testing.T) {
+func TestUploaded_ACopyFromBeforeTheRetentionWindowDoesNoHarm(t *testing.T) {
 	const keep = 10 * time.Minute
-	c, l := node.NewShippingCluster(t, 1)
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	l.Overwrites(1)
 	l.Ships()
@@ -161,24 +161,24 @@ func TestShipped_ACopyFromBeforeTheRetentionWindowDoesNoHarm(t *testing.T) {
 	l.Open()
 	work(6)
 	from := listedFrom(t, c, 1)
-	if slices.Contains(from.Catalog.Bases, before.Bases[0]) {
+	if slices.Contains(from.Catalog.FullBackups, before.FullBackups[0]) {
 		t.Error("pruning has stopped")
 	}
-	target := offline.Moment{Time: before.End().Time().Add(-time.Minute)}
-	if _, _, err := from.StateAt(target, statemachine.Outside{}); err != nil {
+	target := offline.RecoveryTarget{Time: before.End().Time().Add(-time.Minute)}
+	if _, _, err := from.StateAt(target, store.External{}); err != nil {
 		t.Error(err)
 	}
 }
 
 // A restore lists the segments that end with its full backup, so an audit has to.
-func TestShipped_AClonesSegmentThatEndsWithTheFullBackupIsNoLastingFork(t *testing.T) {
-	c, l := node.NewShippingCluster(t, 1)
+func TestUploaded_AClonesSegmentThatEndsWithTheFullBackupIsNoLastingFork(t *testing.T) {
+	c, l := node.NewBackupCluster(t, 1)
 	c.Run(time.Minute)
 	clone := l.Clone()
 	l.Overwrites(5)
 	l.OwesBase()
 	c.Run(5 * time.Minute)
-	base := listedFrom(t, c, math.MaxUint64).Catalog.Bases[0]
+	base := listedFrom(t, c, math.MaxUint64).Catalog.FullBackups[0]
 	clone.Cluster().Run(5 * time.Minute)
 	clone.Cluster().SetAway(true)
 	applied, _ := clone.View().Applied()

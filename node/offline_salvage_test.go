@@ -8,21 +8,22 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A member that is alone has one damaged byte in its log, anywhere. All that it was told before
 // that byte is saved, also the last node.Put, of which the log does not say yet that it is committed;
 // and a member goes on from it.
 func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
-	c := node.NewCluster(t, 1, func(c *node.Config) { c.SegmentBytes = 16 << 10 })
+	c := node.NewCluster(t, 1, func(c *core.Config) { c.SegmentBytes = 16 << 10 })
 	l := c.Elect(1)
 	for i := range 9 {
 		l.Apply(node.Put(fmt.Sprint("k", i), 0))
@@ -60,7 +61,7 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 	for _, p := range places[1:] { // the first one is the header of the log: without it nothing can be read
 		l.SetDisk(whole.Clone())
 		node.FlipByte(t, l.Disk(), p.file, p.at)
-		s, err := offline.ReadIntact(node.Config{SegmentBytes: 16 << 10}, l.Ports())
+		s, err := offline.ReadIntact(core.Config{SegmentBytes: 16 << 10}, l.Ports())
 		if err != nil {
 			if p.revision > 1 {
 				t.Fatalf("%+v: %v", p, err)
@@ -75,7 +76,7 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 		}
 		saved++
 		to := world.NewDisk()
-		if left, err := s.Refound(offline.Refounding{Cluster: 77}, node.Ports{WALDisk: to, SnapshotDisk: to}); err != nil || left.Revision != p.revision {
+		if left, err := s.RecoverAsNew(offline.NewClusterOptions{Cluster: 77}, node.Ports{WALDisk: to, SnapshotDisk: to}); err != nil || left.Revision != p.revision {
 			t.Fatalf("%+v: %+v, error %v", p, left, err)
 		}
 		ports := l.Ports()
@@ -94,8 +95,8 @@ func TestReadIntact_HasAllBeforeTheDamage(t *testing.T) {
 // Where the newest snapshot is damaged, an older one and the log after it lead as far. Where the
 // log is lost, the snapshot is what is left.
 func TestReadIntact_BeginsWithASnapshot(t *testing.T) {
-	c := node.NewCluster(t, 1, func(c *node.Config) {
-		c.SnapshotEntries, c.CatchUpEntries, c.RetainLog = 10, 5, node.Retained{Bytes: 1 << 30}
+	c := node.NewCluster(t, 1, func(c *core.Config) {
+		c.SnapshotEntries, c.CatchUpEntries, c.RetainLog = 10, 5, core.Retained{Bytes: 1 << 30}
 	})
 	l := c.Elect(1)
 	for i := range 45 {
@@ -111,42 +112,42 @@ func TestReadIntact_BeginsWithASnapshot(t *testing.T) {
 	whole := l.Disk()
 	l.SetDisk(whole.Clone())
 	node.FlipByte(t, l.Disk(), newest.Name, newest.Bytes/2)
-	if s, err := offline.ReadIntact(node.Config{}, l.Ports()); err != nil || s.Revision != 46 || s.Damage == nil {
+	if s, err := offline.ReadIntact(core.Config{}, l.Ports()); err != nil || s.Revision != 46 || s.Damage == nil {
 		t.Errorf("without the newest snapshot: %+v, error %v", s, err)
 	}
 	l.SetDisk(whole)
 	ports := l.Ports()
 	ports.WALDisk = world.NewDisk()
-	if s, err := offline.ReadIntact(node.Config{}, ports); err != nil || s.Index != newest.Index || s.Member != 1 {
+	if s, err := offline.ReadIntact(core.Config{}, ports); err != nil || s.Index != newest.Index || s.Member != 1 {
 		t.Errorf("without a log: %+v, error %v", s, err)
 	}
 	ports.SnapshotDisk = ports.WALDisk
-	if _, err := offline.ReadIntact(node.Config{}, ports); !errors.Is(err, offline.ErrNothingLeft) {
+	if _, err := offline.ReadIntact(core.Config{}, ports); !errors.Is(err, offline.ErrNothingLeft) {
 		t.Errorf("of empty disks: error %v", err)
 	}
 }
 
 // The log of one member is not applied to the snapshot of another one.
 func TestReadIntact_RefusesTheLogOfAnotherMember(t *testing.T) {
-	c := node.NewCluster(t, 3, node.PastConfig(node.Retained{Bytes: 1 << 30}))
+	c := node.NewCluster(t, 3, node.PastConfig(core.Retained{Bytes: 1 << 30}))
 	l := c.Elect(1)
 	var revision int64
 	for i := range 30 {
 		revision = l.PutK(fmt.Sprint(i))
 	}
 	c.Run(1e9)
-	mixed := node.Ports{WALDisk: l.Disk(), SnapshotDisk: c.Seat(2).Disk()}
-	if s, err := offline.ReadIntact(node.Config{}, mixed); !errors.Is(err, wal.ErrIdentity) {
+	mixed := node.Ports{WALDisk: l.Disk(), SnapshotDisk: c.TestMember(2).Disk()}
+	if s, err := offline.ReadIntact(core.Config{}, mixed); !errors.Is(err, wal.ErrIdentity) {
 		t.Errorf("what is intact: %+v, error %v", s, err)
 	}
 	to := world.NewDisk()
-	left, err := offline.RefoundAt(node.Config{}, mixed, offline.Moment{Revision: revision}, offline.Refounding{Cluster: 7}, node.Ports{WALDisk: to, SnapshotDisk: to})
+	left, err := offline.RecoverAsNewAt(core.Config{}, mixed, offline.RecoveryTarget{Revision: revision}, offline.NewClusterOptions{Cluster: 7}, node.Ports{WALDisk: to, SnapshotDisk: to})
 	if !errors.Is(err, wal.ErrIdentity) {
-		t.Errorf("wound back: %+v, error %v", left, err)
+		t.Errorf("recovered: %+v, error %v", left, err)
 	}
 }
 
-// An entry without findings needs a value that is lost. Nothing from it on is saved.
+// An entry without a read set needs a value that is lost. Nothing from it on is saved.
 func TestReadIntact_EndsBeforeWhatIsUndecided(t *testing.T) {
 	mark.Named("a salvage stops before an entry that depends on a lost value").Expect(t)
 	_, l := node.WithColdValue(t, 1, format.Authors)
@@ -156,7 +157,7 @@ func TestReadIntact_EndsBeforeWhatIsUndecided(t *testing.T) {
 	node.SpoilCold(l)
 	_ = l.Disk().Remove(l.Names("wal-")[0]) // it has the value, too
 	s, err := offline.ReadIntact(l.Config(), l.Ports())
-	if err != nil || s.Revision != 3 || !errors.As(s.Damage, new(*statemachine.ValueError)) {
+	if err != nil || s.Revision != 3 || !errors.As(s.Damage, new(*store.ValueError)) {
 		t.Errorf("what is intact: %+v, error %v", s, err)
 	}
 }

@@ -9,10 +9,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -21,7 +22,7 @@ import (
 // committed. Its snapshot is of a later term, and has the acknowledged puts that replaced them.
 type superseded struct {
 	ports     node.Ports
-	config    node.Config
+	config    core.Config
 	snapshots *world.Disk
 	newest    snapshot.Info
 	revision  int64       // of the snapshot
@@ -29,9 +30,9 @@ type superseded struct {
 }
 
 func newSuperseded(t *testing.T) *superseded {
-	c, l := timed(t, 3, func(*node.Config) {})
-	c.Seat(2).Kill()
-	c.Seat(3).Kill()
+	c, l := timed(t, 3, func(*core.Config) {})
+	c.TestMember(2).Kill()
+	c.TestMember(3).Kill()
 	s := &superseded{config: l.Config()}
 	for i := range 8 {
 		put := &pb.PutRequest{Key: []byte("k"), Value: fmt.Append(nil, "uncommitted ", i)}
@@ -42,8 +43,8 @@ func newSuperseded(t *testing.T) *superseded {
 	}
 	l.Kill()
 	log := l.Disk().Clone()
-	c.Seat(2).Open()
-	c.Seat(3).Open()
+	c.TestMember(2).Open()
+	c.TestMember(3).Open()
 	next := c.Leader()
 	next.PutK("acknowledged 0")
 	s.revision = next.PutK("acknowledged 1")
@@ -84,7 +85,7 @@ func TestSuperseded_TheTailIsNotAppliedToTheSnapshot(t *testing.T) {
 	if err != nil || left.Index != s.newest.Index || left.Revision != s.revision {
 		t.Errorf("what is intact: %+v, error %v", left, err)
 	}
-	after := offline.Moment{Revision: s.revision + 1}
+	after := offline.RecoveryTarget{Revision: s.revision + 1}
 	if m, err := offline.StateAt(s.config, s.ports, after); err == nil {
 		t.Errorf("after the last revision, k is %q", valueOfK(t, m))
 	}
@@ -93,7 +94,7 @@ func TestSuperseded_TheTailIsNotAppliedToTheSnapshot(t *testing.T) {
 // The replay begins before the snapshot that contradicts the tail. A refusal would be right.
 func TestSuperseded_ARevisionBeforeTheSnapshot(t *testing.T) {
 	s := newSuperseded(t)
-	m, err := offline.StateAt(s.config, s.ports, offline.Moment{Revision: s.revision - 1})
+	m, err := offline.StateAt(s.config, s.ports, offline.RecoveryTarget{Revision: s.revision - 1})
 	if err == nil && valueOfK(t, m) != "acknowledged 0" {
 		t.Errorf("at revision %d, k is %q", m.Revision(), valueOfK(t, m))
 	}
@@ -103,7 +104,7 @@ func TestSuperseded_ARevisionBeforeTheSnapshot(t *testing.T) {
 func TestSuperseded_ATimeWithinTheTail(t *testing.T) {
 	s := newSuperseded(t)
 	for i, at := range s.times {
-		m, err := offline.StateAt(s.config, s.ports, offline.Moment{Time: at})
+		m, err := offline.StateAt(s.config, s.ports, offline.RecoveryTarget{Time: at})
 		if err == nil && valueOfK(t, m) != "old" {
 			t.Errorf("at time %d, k is %q", i, valueOfK(t, m))
 		}
@@ -129,9 +130,9 @@ func TestSuperseded_RecoverFromATornCopy(t *testing.T) {
 		Damaged: func(err error) bool { return errors.Is(err, wal.ErrCorrupt) }}
 	to := world.NewDisk()
 	fresh := func() (node.Ports, error) { return node.Ports{WALDisk: to, SnapshotDisk: to}, nil }
-	left, err := data.Recover(offline.Refounding{Cluster: 77}, offline.Others{}, fresh)
+	left, err := data.Recover(offline.NewClusterOptions{Cluster: 77}, offline.Others{}, fresh)
 	if err == nil && left.Term < s.newest.Term {
 		t.Errorf("it recovers revision %d of term %d, but the snapshot has %d of term %d (%v)",
-			left.Revision, left.Term, s.revision, s.newest.Term, left.Early)
+			left.Revision, left.Term, s.revision, s.newest.Term, left.ShortWAL)
 	}
 }

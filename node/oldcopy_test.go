@@ -9,15 +9,16 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // One member's data is put back from an old copy while all are down, so that no leader remembers what it had. What its former run has proposed must
 // not answer what this run proposes: the member finds out, and ends.
 func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 	for name, x := range map[string]struct {
-		change func(*Config)
+		change func(*core.Config)
 		lost   int    // requests of the run that the copy lacks, which never came to the leader
 		former int    // its requests after these
 		ask    string // the key that is asked for after, with a number at its end
@@ -30,7 +31,7 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, x.change)
-			l, s := c.elect(1), c.seat(2)
+			l, s := c.elect(1), c.testMember(2)
 			l.apply(put("before", 0))
 			c.run(time.Second)
 			s.kill()
@@ -47,22 +48,22 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 				s.apply(put(fmt.Sprint("former", i), 0))
 			}
 			c.run(time.Second)
-			for _, seat := range c.seats {
-				seat.kill()
+			for _, testMember := range c.members {
+				testMember.kill()
 			}
 			s.disk = old
 			c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindLastRun }
 			s.open()
 			// Asked before it hears of any leader, so that what was in the log before can be taken for the answer.
-			asked := []*outcome[Applied]{s.propose(put(x.ask+"0", 0)), s.propose(put(x.ask+"1", 0))}
-			for _, seat := range c.seats {
-				if seat != s {
-					seat.open()
+			asked := []*outcome[core.Applied]{s.propose(put(x.ask+"0", 0)), s.propose(put(x.ask+"1", 0))}
+			for _, testMember := range c.members {
+				if testMember != s {
+					testMember.open()
 				}
 			}
 			c.elect(1)
 			c.run(5 * time.Second)
-			if !errors.Is(s.failed, ErrStaleData) || !strings.Contains(s.failed.Error(), "old copy") || !strings.Contains(s.failed.Error(), "put the right data directory back") {
+			if !errors.Is(s.failed, core.ErrStaleData) || !strings.Contains(s.failed.Error(), "old copy") || !strings.Contains(s.failed.Error(), "put the right data directory back") {
 				t.Errorf("failed with %v", s.failed)
 			}
 			for i, o := range asked {
@@ -70,7 +71,7 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 					t.Errorf("request %d was answered by entry %d, which is not its own", i, o.value.Index)
 				}
 			}
-			c.seat(1).apply(put("others go on", 0))
+			c.testMember(1).apply(put("others go on", 0))
 		})
 	}
 }
@@ -83,7 +84,7 @@ func TestOldCopy_ExitsBeforeItVotes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, nil)
-			one, two, three := c.elect(1).raised(), c.seat(2), c.seat(3)
+			one, two, three := c.elect(1).raised(), c.testMember(2), c.testMember(3)
 			c.run(time.Second)
 			two.kill()
 			old := two.disk.Clone()
@@ -99,7 +100,7 @@ func TestOldCopy_ExitsBeforeItVotes(t *testing.T) {
 			two.open()
 			three.open()
 			c.run(10 * time.Second)
-			if !errors.Is(two.failed, ErrStaleData) {
+			if !errors.Is(two.failed, core.ErrStaleData) {
 				t.Fatalf("the old copy has failed with %v", two.failed)
 			}
 			one.open()
@@ -112,7 +113,7 @@ func TestOldCopy_ExitsBeforeItVotes(t *testing.T) {
 // The operator then puts the right directory back, as advised. That has the same incarnation.
 func TestOldCopy_DoesNotCondemnTheRightDirectory(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	one, two := c.elect(1).raised(), c.seat(2)
+	one, two := c.elect(1).raised(), c.testMember(2)
 	c.run(time.Second)
 	old := two.disk.Clone()
 	one.apply(put("later", 0))
@@ -129,14 +130,14 @@ func TestOldCopy_DoesNotCondemnTheRightDirectory(t *testing.T) {
 	one.apply(put("load", 0))
 	c.run(20 * hop)
 	c.lose = nil
-	c.until("the copy is exposed", func() bool { return errors.Is(two.failed, ErrStaleData) })
+	c.until("the copy is exposed", func() bool { return errors.Is(two.failed, core.ErrStaleData) })
 	two.kill()
 
 	two.disk = right
 	two.failed = nil
 	two.open()
 	c.run(5 * time.Second)
-	if errors.Is(two.failed, ErrStaleData) {
+	if errors.Is(two.failed, core.ErrStaleData) {
 		t.Errorf("the right directory is condemned: %v", two.failed)
 	}
 }
@@ -144,8 +145,8 @@ func TestOldCopy_DoesNotCondemnTheRightDirectory(t *testing.T) {
 // A follower that only lags looks like an old copy at first. Its requests must not wait for a tick,
 // which some deployments set to ten seconds.
 func TestOldCopy_ALaggingFollowerProposesOnceItHasCaughtUp(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.TickInterval = 2 * time.Second })
-	l, f := c.elect(1), c.seat(2)
+	c := newCluster(t, 3, func(c *core.Config) { c.TickInterval = 2 * time.Second })
+	l, f := c.elect(1), c.testMember(2)
 	f.kill()
 	l.apply(put("missed", 0))
 	f.open()

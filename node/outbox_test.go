@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -34,7 +35,7 @@ func TestCost_MessagesOfConcurrentPuts(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader := c.elect(1).raised()
 	c.run(time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.slowWAL(perFsync*hop - work)
 	}
 	messages := 0
@@ -44,7 +45,7 @@ func TestCost_MessagesOfConcurrentPuts(t *testing.T) {
 		}
 		return false
 	}
-	var last *outcome[Applied]
+	var last *outcome[core.Applied]
 	for i := range puts {
 		last = leader.propose(put(fmt.Sprint(i), 0))
 		c.run(hop)
@@ -63,11 +64,11 @@ func TestOutbox_NewEntriesSurviveARepeatedProbe(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	leader := c.elect(1).raised()
 	c.run(time.Second)
-	c.seat(2).cut = true
+	c.testMember(2).cut = true
 	leader.apply(put("missed", 0))
 	c.run(2 * tick)
-	c.seat(2).cut = false
-	c.seat(3).cut = true
+	c.testMember(2).cut = false
+	c.testMember(3).cut = true
 
 	// A heartbeat response and the probe's acknowledgement reach the leader in one turn.
 	var ack, beat []byte
@@ -87,11 +88,11 @@ func TestOutbox_NewEntriesSurviveARepeatedProbe(t *testing.T) {
 	c.until("both are sent", func() bool { return beat != nil })
 	c.lose = nil
 	began := c.now()
-	second := &outcome[Applied]{}
+	second := &outcome[core.Applied]{}
 	leader.turn(func() {
 		leader.member.Receive(2, beat)
 		leader.member.Receive(2, ack)
-		leader.member.Propose(Rank{}, put("new", 0), second.is(c))
+		leader.member.Propose(core.Priority{}, put("new", 0), second.is(c))
 	})
 	c.until("the put is applied", second.come)
 	if took := second.at - began; took > 2*hop+2*work {
@@ -111,7 +112,7 @@ func TestOutbox_ASlowLeaderDiskAddsNoLatency(t *testing.T) {
 		leader.apply(put("the disk is known to be slow", 0))
 		c.run(fsync)
 		var began []time.Duration
-		var puts []*outcome[Applied]
+		var puts []*outcome[core.Applied]
 		for i := range 100 {
 			began = append(began, c.now())
 			puts = append(puts, leader.propose(put(fmt.Sprint(i), 0)))

@@ -8,21 +8,22 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // A follower refuses entries, as it lacks what comes before, and is sent a snapshot. The network repeats that refusal when the follower has the
 // snapshot: it is not sent another one.
 func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	f.cut = true
 	for range 100 {
 		l.apply(put("a", 0))
 	}
-	c.run(AwaitedTicks * tick)
+	c.run(storage.AwaitedTicks * tick)
 	l.apply(put("a", 0))
 	c.run(time.Second)
 	var refusal []byte
@@ -58,7 +59,7 @@ func TestTransfer_ALateRefusalAsksForNoSecondSnapshot(t *testing.T) {
 func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
 	mark.Named("a follower's acknowledgement of entries arrives after it has confirmed a later snapshot").Expect(t)
 	c := newCluster(t, 3, keepLittle)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	var late []byte
 	c.lose = func(from, _ port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}
@@ -76,7 +77,7 @@ func TestTransfer_ALateAcknowledgementAsksForNoSecondSnapshot(t *testing.T) {
 	for range 100 {
 		l.apply(put("a", 0))
 	}
-	c.run(AwaitedTicks * tick)
+	c.run(storage.AwaitedTicks * tick)
 	l.apply(put("a", 0))
 	c.run(time.Second)
 	there := false

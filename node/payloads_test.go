@@ -7,14 +7,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
 // Decoded entries refer to their message. The state must copy what it keeps of them.
 func TestDecodedEntries_TheStateKeepsNoPayloadAlive(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.CatchUpEntries = 1 })
+	c := newCluster(t, 3, func(c *core.Config) { c.CatchUpEntries = 1 })
 	l := c.elect(1).raised()
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.deaf = true
 	}
 	payloads := map[string]weak.Pointer[byte]{}

@@ -5,15 +5,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/statemachine"
 )
 
 // pinUntilShort returns a sole member with little memory or disk space, and a view that has kept
 // compacted versions until it must end.
-func pinUntilShort(t *testing.T, resource string) (*seat, *statemachine.View) {
+func pinUntilShort(t *testing.T, resource string) (*testMember, *statemachine.View) {
 	const valueBytes = 64 << 10
-	c := newSeats(t, 1, func(c *Config) {
+	c := newSeats(t, 1, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
 		c.SnapshotBytes, c.RetainBytes = c.SegmentBytes, c.SegmentBytes
 		c.Limits.ValuesFrom, c.Limits.SmallFrom = 2*valueBytes, 2*valueBytes
@@ -21,12 +22,12 @@ func pinUntilShort(t *testing.T, resource string) (*seat, *statemachine.View) {
 			c.Limits.ValuesFrom, c.Limits.ValueMemory = 1000, 20<<10
 		}
 	})
-	s, limit := c.seat(1), int64(space.Unbounded)
+	s, limit := c.testMember(1), int64(space.Unbounded)
 	s.memoryLimit = func() space.Limit { return space.Limit{Bytes: limit} }
 	s.open()
 	c.leader().raised().apply(large("a"))
 	if resource == "disk" {
-		s.member.ports.Space.Apart = true // or the value files in the only directory count as WAL
+		s.member.ports.Space.SeparateWAL = true // or the value files in the only directory count as WAL
 		// With a large snapshot to expect, the disk is low long before it is exhausted.
 		for i := range 32 {
 			s.apply(putValue(fmt.Sprintf("%x", noiseOf(i, valueBytes)), noiseOf(i, 1)))
@@ -52,7 +53,7 @@ func TestPins_AReaderThatEndsRaisesNoAlarm(t *testing.T) {
 		s, view := pinUntilShort(t, resource)
 		view.Release()
 		for i := range 200 {
-			if len(s.alarms()) > 0 || s.member.Status().Short {
+			if len(s.alarms()) > 0 || s.member.Status().NeedsSpaceAlarm {
 				t.Fatalf("%s: writes stop after %d ticks: %v", resource, i, s.lines)
 			}
 			s.c.run(tick)
@@ -84,17 +85,17 @@ func TestPins_AShortageThatGrowsRaisesTheAlarmAtOnce(t *testing.T) {
 // A data disk that has only small snapshots to expect is exhausted before it has a shortage. That
 // would cost the member its clients, or leave no grace period.
 func TestPins_AReaderEndsBeforeTheDiskIsExhausted(t *testing.T) {
-	c := newSeats(t, 1, func(c *Config) {
+	c := newSeats(t, 1, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
 		c.SegmentBytes, c.SnapshotEntries = 16<<20, 10
 		c.Limits.ValuesFrom, c.Limits.ValueMemory = 1000, 20<<10
 	})
-	s := c.seat(1)
+	s := c.testMember(1)
 	s.memoryLimit = func() space.Limit { return space.Limit{Bytes: space.Unbounded} }
 	s.walFree = 1 << 30
 	s.open()
 	c.leader().raised().apply(large("a"))
-	s.member.ports.Space.Apart = true
+	s.member.ports.Space.SeparateWAL = true
 	s.leaveFree(20 << 20)
 	view := s.member.views.AcquireView()
 	defer view.Release()

@@ -3,11 +3,15 @@ package node
 import (
 	"time"
 
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
+	"github.com/detcd/detcd/node/shadow"
 )
 
 // Ports are a member's interfaces to the outside. The clock, network, disks, logger, WALLane,
-// SnapshotLane and ReachLane are required.
+// SnapshotLane and WatermarkLane are required.
 type Ports struct {
 	Clock   port.Clock
 	Network port.Network
@@ -18,13 +22,13 @@ type Ports struct {
 	//
 	//   - WALLane writes the WAL.
 	//   - SnapshotLane reads and writes snapshots.
-	//   - ReachLane fsyncs the watermark.
+	//   - WatermarkLane fsyncs the watermark.
 	//   - HistoryLane reads old entries and the state for followers. It defaults to SnapshotLane.
 	//   - ScrubLane verifies checksums. It defaults to HistoryLane.
 	//   - ValueLane reads values that a write waits for. It defaults to HistoryLane.
-	WALLane, SnapshotLane, ReachLane, HistoryLane, ScrubLane, ValueLane port.Lane
-	Logger                                                              port.Logger
-	Observer                                                            Observer
+	WALLane, SnapshotLane, WatermarkLane, HistoryLane, ScrubLane, ValueLane port.Lane
+	Logger                                                                  port.Logger
+	Observer                                                                core.Observer
 	// TraceRead is called when a linearizable read begins that needs a ReadIndex request. The
 	// function that it returns is called with the read index, if the read is confirmed. Both run
 	// on the event loop, and must not call the member. Nil: reads are not traced.
@@ -46,14 +50,14 @@ type Ports struct {
 	// member keeps a restored cluster's key, and no member joins.
 	TokenKey func() string
 	// Space measures free memory and disk space (quota.SpaceMonitor). Nil: both are unlimited.
-	Space *SpacePorts
+	Space *quota.SpacePorts
 	// LogFits and StateFits are called during startup with the memory used so far by the entries
 	// after the snapshot, and by the state. An error fails the start. Nil: no limit.
 	LogFits, StateFits func(bytes int64) error
-	// BothFit is called on SnapshotLane with the total memory of the current state and an incoming
-	// snapshot. An error aborts that transfer; space.ErrDoubtful does so only if a restart would
+	// CheckSnapshotMemory is called on SnapshotLane with the total memory of the current state and an incoming
+	// snapshot. An error aborts that transfer; space.ErrMayNotFit does so only if a restart would
 	// free much of that memory. Nil: no limit.
-	BothFit func(bytes int64) error
+	CheckSnapshotMemory func(bytes int64) error
 	// Budget returns the current Limits.StoreBytes, without blocking. Nil: it is constant.
 	Budget func() int64
 	// Scratch creates a temporary file, which is deleted on Close. Offline tools spill values to
@@ -62,8 +66,8 @@ type Ports struct {
 	// Calendar timestamps key versions and, with Config.RetainLog, applied entries. Nil: no times
 	// are recorded, and nothing is removed by age.
 	Calendar port.Calendar
-	// Backup, if set, enables continuous backup while this member leads (package shipper).
-	Backup *BackupPorts
+	// Backup, if set, enables continuous backup while this member leads (package backup).
+	Backup *backup.Config
 	// Follow, if set, makes an empty cluster the shadow of another (package shadow).
-	Follow *FollowPorts
+	Follow *shadow.Config
 }

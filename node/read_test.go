@@ -6,17 +6,19 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // read begins a linearizable read. Its outcome is the index of the view that it gets.
-func (s *seat) read() *outcome[uint64] {
+func (s *testMember) read() *outcome[uint64] {
 	o := &outcome[uint64]{}
 	s.turn(func() {
-		s.member.Linearize(Rank{}, func(v *statemachine.View, err error) {
+		s.member.Linearize(core.Priority{}, func(v *statemachine.View, err error) {
 			var index uint64
 			if err == nil {
 				index, _ = v.Applied()
@@ -42,7 +44,7 @@ func TestRead_AtAFollowerOfThreeTakesOneRoundTrip(t *testing.T) {
 		c.elect(1).apply(put("a", 0))
 		c.run(10 * work)
 		began := c.now()
-		o := c.seat(2).read()
+		o := c.testMember(2).read()
 		c.until("the read is answered", o.come)
 		if trips := int((o.at - began) / (2 * hop)); o.err != nil || trips != want {
 			t.Errorf("%d members: %d round trips, want %d: %v", members, trips, want, o.err)
@@ -55,7 +57,7 @@ func TestRead_IsNotConfirmedByTwoOfFive(t *testing.T) {
 	c.elect(1)
 	c.run(10 * work)
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from > 2 || to > 2 }
-	o := c.seat(2).read()
+	o := c.testMember(2).read()
 	c.until("the read ends", o.come)
 	if o.err == nil {
 		t.Error("a leader and one follower have served a read, without the other three")
@@ -66,8 +68,8 @@ func TestRead_IsNotConfirmedByALearner(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	learner := c.elect(1).addLearner()
 	c.run(10 * work)
-	c.seat(2).cut = true
-	c.seat(3).cut = true
+	c.testMember(2).cut = true
+	c.testMember(3).cut = true
 	o := learner.read()
 	c.until("the read ends", o.come)
 	if o.err == nil {
@@ -88,7 +90,7 @@ func TestRead_TakesNoAnswerOfAFormerLeader(t *testing.T) {
 		}
 		return answers
 	}
-	follower := c.seat(2)
+	follower := c.testMember(2)
 	o := follower.read()
 	c.until("the leader answers", func() bool { return kept != nil })
 	c.elect(3)
@@ -124,12 +126,12 @@ func TestRead_AtAFollowerWaitsUntilANewLeaderKnowsWhatIsCommitted(t *testing.T) 
 	c.lose = func(_, _ port.MemberID, payload []byte) bool {
 		return isRaft(payload, raftpb.MsgAppResp)
 	}
-	follower := c.seat(2)
+	follower := c.testMember(2)
 	c.until("there is a new leader", func() bool {
-		if follower.member.env.Role() == Leader {
-			follower = c.seat(3)
+		if follower.member.env.Role() == core.Leader {
+			follower = c.testMember(3)
 		}
-		return follower.member.env.Leader() > 1 && follower.member.env.Role() == Follower
+		return follower.member.env.Leader() > 1 && follower.member.env.Role() == core.Follower
 	})
 	o := follower.read()
 	c.run(10 * work)
@@ -141,12 +143,12 @@ func TestRead_AtAFollowerWaitsUntilANewLeaderKnowsWhatIsCommitted(t *testing.T) 
 }
 
 func TestRead_ThatWaitsForRoomIsAskedAsSoonAsThereIsSome(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.Limits.ReadRounds = 1 })
+	c := newCluster(t, 3, func(c *core.Config) { c.Limits.ReadRounds = 1 })
 	c.elect(1)
 	c.run(10 * work)
 	began := c.now()
-	c.seat(2).read()
-	second := c.seat(2).read()
+	c.testMember(2).read()
+	second := c.testMember(2).read()
 	c.until("the second read is answered", second.come)
 	if took := second.at - began; second.err != nil || took != 4*hop {
 		t.Errorf("it has taken %v, want two round trips: %v", took, second.err)
@@ -162,7 +164,7 @@ func TestRead_ASoleVoterAnswersNobodyFromAnOldCommitIndex(t *testing.T) {
 	two := one.addLearner()
 	one.stall(300 * time.Millisecond)
 	one.propose(put("before", 0))
-	one.change(statemachine.Promote, 2)
+	one.change(logentry.Promote, 2)
 	c.run(tick + 2*hop) // the append may be held until a tick
 	promotion := one.member.log.LastIndex()
 	c.lose = func(from, _ port.MemberID, p []byte) bool { return from == 1 && appendsBeyond(p, promotion) }

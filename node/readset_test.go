@@ -11,11 +11,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // longValue is what the key "cold" has in the clusters of withColdValue.
@@ -23,12 +25,12 @@ var longValue = incompressible(1, 600)
 
 // withColdValue returns the leader of a cluster of a format version. On each member the value of
 // "cold" lies in the first file of values, and a snapshot names it.
-func withColdValue(t *testing.T, members int, known format.Version) (*cluster, *seat) {
+func withColdValue(t *testing.T, members int, known format.Version) (*cluster, *testMember) {
 	t.Helper()
-	c := newSeats(t, members, func(c *Config) {
+	c := newSeats(t, members, func(c *core.Config) {
 		c.Limits.ValuesFrom, c.Limits.ValueMemory, c.ScrubInterval = 100, 1, time.Hour
 	})
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.known = known
 		s.open()
 	}
@@ -36,7 +38,7 @@ func withColdValue(t *testing.T, members int, known format.Version) (*cluster, *
 	c.until("the format version is raised", func() bool { return l.member.machine.Format() == known })
 	l.apply(putValue("cold", longValue))
 	c.run(time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.turn(s.member.storage.RenewSnapshot)
 	}
 	c.run(time.Second)
@@ -44,8 +46,8 @@ func withColdValue(t *testing.T, members int, known format.Version) (*cluster, *
 }
 
 // spoilCold damages the value of "cold" on the disks of some members.
-func spoilCold(seats ...*seat) {
-	for _, s := range seats {
+func spoilCold(members ...*testMember) {
+	for _, s := range members {
 		if n := s.spoil(1); n != 1 {
 			s.c.t.Fatalf("%d values are in the first file of member %v", n, s.id)
 		}
@@ -65,7 +67,7 @@ func takeCold() *pb.InternalRaftRequest {
 }
 
 // A start applies the log again. What an entry did then, it does now, whatever the disk has lost.
-func TestFindings_AnEntryDoesTheSameWithoutItsValue(t *testing.T) {
+func TestReadSet_AnEntryDoesTheSameWithoutItsValue(t *testing.T) {
 	c, s := withColdValue(t, 1, format.Newest)
 	s.apply(putIf(pb.Compare_EQUAL))
 	spoilCold(s)
@@ -79,16 +81,16 @@ func TestFindings_AnEntryDoesTheSameWithoutItsValue(t *testing.T) {
 }
 
 // What depends on a value that nobody has is refused, and all else goes on. So it is before the
-// format version has a place for findings.
-func TestFindings_ALostValueStopsNobody(t *testing.T) {
+// format version has a place for read sets.
+func TestReadSet_ALostValueStopsNobody(t *testing.T) {
 	for _, known := range []format.Version{format.Authors, format.Newest} {
 		for _, members := range []int{1, 3} {
 			c, l := withColdValue(t, members, known)
-			spoilCold(c.seats...)
+			spoilCold(c.members...)
 			for _, r := range []*pb.InternalRaftRequest{keepValue("cold"), putIf(pb.Compare_EQUAL)} {
 				o := l.propose(r)
 				c.until("it is answered", o.come)
-				if unread := (*statemachine.ValueError)(nil); !errors.As(o.err, &unread) || string(unread.Key) != "cold" {
+				if unread := (*store.ValueError)(nil); !errors.As(o.err, &unread) || string(unread.Key) != "cold" {
 					t.Errorf("format %d, %d members: error %v, want one that names the value", known, members, o.err)
 				}
 			}
@@ -100,21 +102,21 @@ func TestFindings_ALostValueStopsNobody(t *testing.T) {
 	}
 }
 
-func TestFindings_OnlyTheProposerNeedsTheValue(t *testing.T) {
+func TestReadSet_OnlyTheProposerNeedsTheValue(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
-	spoilCold(c.seats[1:]...)
+	spoilCold(c.members[1:]...)
 	c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindValue }
 	l.apply(putIf(pb.Compare_EQUAL))
 	l.apply(keepValue("cold"))
 	c.run(time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if !s.holds("won") || s.member.machine.StateHash() != l.member.machine.StateHash() {
 			t.Errorf("member %v is at revision %d, and has ended with %v", s.id, s.member.machine.Revision(), s.failed)
 		}
 	}
 }
 
-func TestFindings_ADamagedValueComesFromAnotherMember(t *testing.T) {
+func TestReadSet_ADamagedValueComesFromAnotherMember(t *testing.T) {
 	for _, request := range []*pb.InternalRaftRequest{putIf(pb.Compare_EQUAL), takeCold()} {
 		_, l := withColdValue(t, 3, format.Newest)
 		spoilCold(l)
@@ -131,13 +133,13 @@ func TestFindings_ADamagedValueComesFromAnotherMember(t *testing.T) {
 	}
 }
 
-// The leader puts a key without rest. A follower's findings are always out of date.
-func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
+// The leader puts a key without rest. A follower's read sets are always out of date.
+func TestReadSet_AHotKeyStarvesNobody(t *testing.T) {
 	c, l := withColdValue(t, 3, format.Newest)
-	var o *outcome[Applied]
+	var o *outcome[core.Applied]
 	var write func(i int)
 	write = func(i int) {
-		l.member.Propose(Rank{}, putValue("cold", incompressible(i, 600)), func(Applied, error) {
+		l.member.Propose(core.Priority{}, putValue("cold", incompressible(i, 600)), func(core.Applied, error) {
 			if !o.come() {
 				write(i + 1)
 			}
@@ -145,12 +147,12 @@ func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
 	}
 	for _, request := range []*pb.InternalRaftRequest{keepValue("cold"), putIf(pb.Compare_NOT_EQUAL)} {
 		l.fill(100) // the contest of before is over
-		o = &outcome[Applied]{}
+		o = &outcome[core.Applied]{}
 		l.turn(func() { write(2); write(30_000) })
 		c.run(10 * hop)
-		f, entries := c.seat(2), 0
+		f, entries := c.testMember(2), 0
 		before := len(l.entries)
-		f.turn(func() { f.member.Propose(Rank{}, request, o.is(c)) })
+		f.turn(func() { f.member.Propose(core.Priority{}, request, o.is(c)) })
 		c.until("it is answered", o.come)
 		c.run(time.Second)
 		for _, e := range l.entries[before:] {
@@ -164,15 +166,15 @@ func TestFindings_AHotKeyStarvesNobody(t *testing.T) {
 	}
 }
 
-// A request waits for a leader without findings, and the format version is raised meanwhile.
-func TestFindings_AreMadeAnewAfterARaise(t *testing.T) {
+// A request waits for a leader without read sets, and the format version is raised meanwhile.
+func TestReadSet_AreMadeAnewAfterARaise(t *testing.T) {
 	mark.Named("the format version is upgraded while a request without a read set is queued").Expect(t)
-	c, l := withColdValue(t, 3, format.Findings-1)
-	for _, s := range c.seats {
+	c, l := withColdValue(t, 3, format.ReadSets-1)
+	for _, s := range c.members {
 		s.known = format.Newest
 		s.reopened()
 	}
-	f := c.seat(3)
+	f := c.testMember(3)
 	reading := f.hang(&f.member.ports.ValueLane)
 	c.elect(1)
 	o := f.propose(keepValue("cold"))
@@ -181,11 +183,11 @@ func TestFindings_AreMadeAnewAfterARaise(t *testing.T) {
 	c.until("it is answered", o.come)
 	c.run(time.Second)
 	for _, e := range l.entries {
-		if e.index == o.value.Index && !l.member.machine.LacksFindings(e.batch.Requests[0]) {
+		if e.index == o.value.Index && !l.member.machine.LacksReadSet(e.batch.Requests[0]) {
 			return
 		}
 	}
-	t.Errorf("it is answered with %v, by entry %d, which has no findings", o.err, o.value.Index)
+	t.Errorf("it is answered with %v, by entry %d, which has no read set", o.err, o.value.Index)
 }
 
 // An answer waits for the disk. Later entries are applied meanwhile, also one that compacts its value.
@@ -217,7 +219,7 @@ func TestColdReads_TimeOut(t *testing.T) {
 	reading.release()
 	s.apply(put("a", 0))
 	c.run(time.Second)
-	if kept.times != 1 || !CertainlyNotApplied(kept.err) || taken.times != 1 || taken.err == nil || CertainlyNotApplied(taken.err) {
+	if kept.times != 1 || !request.CertainlyNotApplied(kept.err) || taken.times != 1 || taken.err == nil || request.CertainlyNotApplied(taken.err) {
 		t.Errorf("answered %d times with %v, and %d times with %v", kept.times, kept.err, taken.times, taken.err)
 	}
 	if n := s.member.Status().PinnedViews; n != 0 || s.member.machine.Revision() != 4 {
@@ -229,7 +231,7 @@ func TestColdReads_TimeOut(t *testing.T) {
 // pin the new state, though readers still get the former one.
 func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	c := newCluster(t, 3, inFiles)
-	l, f := c.elect(1).raised(), c.seat(3)
+	l, f := c.elect(1).raised(), c.testMember(3)
 	c.run(time.Second)
 	f.cut = true
 	l.apply(putValue("cold", longValue))
@@ -242,7 +244,7 @@ func TestColdReads_AnAnswerInTheTurnOfAnInstall(t *testing.T) {
 	log := f.hang(&f.member.ports.WALLane)
 	f.turn(func() { f.member.log.AfterSync(func() {}) }) // a slow write: what follows shares the next
 	c.until("raft has taken it", f.member.log.Installing)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.member.env.Config().SnapshotEntries, s.member.env.Config().CatchUpEntries, s.member.env.Config().CatchUpBytes = 0, 1000, 1<<20
 	}
 	l = c.elect(2) // it does not wait for the install, and sends entries
@@ -273,7 +275,7 @@ func TestColdReads_ALostAnswerSaysThatTheWriteWasApplied(t *testing.T) {
 	o := l.propose(takeCold())
 	c.until("it is answered", o.come)
 	told := status.Convert(o.err)
-	if l.holds("cold") || told.Code() != codes.DataLoss || CertainlyNotApplied(o.err) ||
+	if l.holds("cold") || told.Code() != codes.DataLoss || request.CertainlyNotApplied(o.err) ||
 		!strings.HasPrefix(told.Message(), "detcd: the write was applied at revision 3,") ||
 		!strings.Contains(told.Message(), `"cold"`) || strings.Contains(told.Message(), "another member") {
 		t.Errorf("the key is there: %v; the caller is told %v", l.holds("cold"), told)
@@ -282,7 +284,7 @@ func TestColdReads_ALostAnswerSaysThatTheWriteWasApplied(t *testing.T) {
 
 // A lost value refuses only a transaction that comes to need it. Before format 10 that is not left
 // to chance: all members would end if it came to need it in the log.
-func TestFindings_ALostValueThatIsNotNeeded(t *testing.T) {
+func TestReadSet_ALostValueThatIsNotNeeded(t *testing.T) {
 	absent := &pb.Compare{Key: []byte("cold"), Target: pb.Compare_VERSION}
 	keep := []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: keepValue("cold").Put}}}
 	compare := putIf(pb.Compare_EQUAL).Txn
@@ -302,36 +304,36 @@ func TestFindings_ALostValueThatIsNotNeeded(t *testing.T) {
 		} {
 			o := s.propose(&pb.InternalRaftRequest{Txn: test.txn})
 			c.until("it is answered", o.come)
-			refused := errors.As(o.err, new(*statemachine.ValueError))
-			if refused != (test.needed || known < format.Findings) || !refused && o.err != nil {
+			refused := errors.As(o.err, new(*store.ValueError))
+			if refused != (test.needed || known < format.ReadSets) || !refused && o.err != nil {
 				t.Errorf("format %d, transaction %d: error %v", known, i, o.err)
 			}
 		}
 	}
 }
 
-// Long findings are made in steps. Other reads come in between, and none follows once the caller has
-// gone.
-func TestColdReads_LongFindingsHoldUpNobody(t *testing.T) {
+// Long read sets are made in steps. Other reads come in between, and none follows once the caller
+// has gone.
+func TestColdReads_LongReadSetHoldUpNobody(t *testing.T) {
 	c, s := withColdValue(t, 1, format.Newest)
 	const values = 20
 	for i := range values {
 		s.apply(putValue(fmt.Sprint("r/", i), incompressible(i, 1<<20)))
 	}
 	c.run(time.Second)
-	who, slow := &caller{}, &outcome[Applied]{}
+	who, slow := &caller{}, &outcome[core.Applied]{}
 	s.turn(func() {
 		for range 30 {
-			s.member.Propose(Rank{Patience: who}, rangeIf("r/", "r0", pb.Compare_GREATER, ""), slow.is(c))
+			s.member.Propose(core.Priority{Cancellation: who}, rangeIf("r/", "r0", pb.Compare_GREATER, ""), slow.is(c))
 		}
 	})
 	s.apply(takeCold())
 	if slow.come() {
-		t.Fatalf("an answer has waited for %d findings", slow.times)
+		t.Fatalf("an answer has waited for %d read sets", slow.times)
 	}
 	who.gone = true
 	c.run(2 * tick)
-	if pinned := s.member.Status().PinnedViews; slow.times != 30 || slow.err != ErrNotProposed || pinned > 0 {
+	if pinned := s.member.Status().PinnedViews; slow.times != 30 || slow.err != core.ErrNotProposed || pinned > 0 {
 		t.Errorf("%d have ended, with %v; %d views are pinned", slow.times, slow.err, pinned)
 	}
 }
@@ -366,8 +368,8 @@ func TestColdReads_ASlowAnswerIsNotThrownAway(t *testing.T) {
 }
 
 // The compare changes between each try and its entry. The retry must carry both branches.
-func TestFindings_AFlippingCompareStarvesNobody(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.Limits.ValuesFrom = 100 })
+func TestReadSet_AFlippingCompareStarvesNobody(t *testing.T) {
+	c := newCluster(t, 3, func(c *core.Config) { c.Limits.ValuesFrom = 100 })
 	l := c.elect(1).raised()
 	l.apply(putValue("yes", longValue))
 	l.apply(putValue("no", longValue))
@@ -379,12 +381,12 @@ func TestFindings_AFlippingCompareStarvesNobody(t *testing.T) {
 	compare := &pb.Compare{Key: []byte("flag"), TargetUnion: &pb.Compare_Version{Version: 1}}
 	var sizes []int
 	c.lose = func(_, _ port.MemberID, p []byte) bool {
-		if MessageKind(p) == "forward" {
+		if wire.MessageKind(p) == "forward" {
 			sizes = append(sizes, len(p))
 		}
 		return false
 	}
-	o := c.seat(2).propose(&pb.InternalRaftRequest{Txn: &pb.TxnRequest{
+	o := c.testMember(2).propose(&pb.InternalRaftRequest{Txn: &pb.TxnRequest{
 		Compare: []*pb.Compare{compare}, Success: keep("yes"), Failure: keep("no")}})
 	l.propose(putValue("flag", "1"))
 	c.until("the retry is sent", func() bool { return len(sizes) == 2 })

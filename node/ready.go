@@ -8,13 +8,14 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/lease"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // handleReady processes Raft's Ready until there is none left.
@@ -53,7 +54,8 @@ func (m *Member) flushOutbox() {
 }
 
 // handleReadyWithin is handleReady for the middle of a turn. It publishes at once, because later
-// calls in the turn, such as Hub.Attach, assume that the published view has all applied entries.
+// calls in the turn, such as Registry.Attach, assume that the published view has all applied
+// entries.
 func (m *Member) handleReadyWithin() {
 	m.handleReady()
 	m.views.Publish()
@@ -189,26 +191,26 @@ var (
 // updateRole copies the term, leader and role from Raft, and notifies the layers of a change.
 func (m *Member) updateRole() {
 	s := m.raft.BasicStatus()
-	role := Follower
+	role := core.Follower
 	switch s.RaftState {
 	case raft.StateLeader:
-		role = Leader
+		role = core.Leader
 	case raft.StateCandidate, raft.StatePreCandidate:
-		role = Candidate
+		role = core.Candidate
 	}
 	leader, term := port.MemberID(s.Lead), s.GetTerm()
 	if role == m.env.Role() && leader == m.env.Leader() && term == m.env.Term() {
 		return
 	}
 	changed := leader != m.env.Leader() || term != m.env.Term()
-	if m.env.Role() == Leader && role != Leader {
+	if m.env.Role() == core.Leader && role != core.Leader {
 		markDeposedReads.HitIf(m.reads.Pending() > 0)
 		markDeposedBatches.HitIf(m.appender.Unapplied() > 0)
 		markDeposedLeases.HitIf(m.leaseLeader.ResettingCheckpoint())
 		markDeposedSending.HitIf(m.storage.Transfers().Sender().Sending())
 	}
-	standing := Standing{Term: term, Leader: leader, Role: role}
-	m.env.SetStanding(standing)
+	standing := core.RaftState{Term: term, Leader: leader, Role: role}
+	m.env.SetRaftState(standing)
 	m.ports.Observer.RoleChanged(standing)
 	if changed {
 		// Reset the state that belongs to the previous term or leader.
@@ -246,29 +248,29 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 	term := e.GetTerm()
 	defer m.scratch.Forget()
 	p, err := core.Decode(e, m.env.Config().KnownFormat, &m.scratch)
-	if p.Envelope != nil && p.ConfChange == nil && m.pause.MustWait(p.Envelope) {
+	if p.Proposal != nil && p.ConfChange == nil && m.pause.MustWait(p.Proposal) {
 		return false
 	}
 	m.assertNoPendingSnapshot(index)
-	m.ports.Observer.Committed(LogEntry{Index: index, Term: term, Data: e.GetData()})
+	m.ports.Observer.Committed(core.LogEntry{Index: index, Term: term, Data: e.GetData()})
 	switch {
 	case err != nil:
 		m.haltAtUnreadableEntry(index, term, err)
-	case p.Envelope != nil && m.proposals.FromOtherRun(p.Envelope, term, p.Encoded):
+	case p.Proposal != nil && m.proposals.FromOtherRun(p.Proposal, term, p.Encoded):
 		m.proposals.HaltAsStale(fmt.Sprintf("entry %d is a request of this member (incarnation "+
-			"%d, number %d)", index, p.Envelope.Incarnation, p.Envelope.Sequence))
+			"%d, number %d)", index, p.Proposal.Incarnation, p.Proposal.Sequence))
 	case p.ConfChange != nil:
 		m.applyConfChange(index, term, p)
-	case p.Envelope == nil:
+	case p.Proposal == nil:
 		m.machine.ApplyNothing(index, term)
 	default:
-		m.applyEnvelope(index, term, p.Envelope)
+		m.applyProposal(index, term, p.Proposal)
 	}
 	if m.env.Err() != nil {
 		return true
 	}
 	m.views.Invalidate()
-	state := StateMark{Index: index, Hash: m.machine.StateHash()}
+	state := core.IndexedHash{Index: index, Hash: m.machine.StateHash()}
 	m.ports.Observer.Applied(state)
 	m.hashCheck.Record(state)
 	m.storage.EntryApplied(e)
@@ -276,12 +278,12 @@ func (m *Member) apply(e *raftpb.Entry) bool {
 }
 
 // proposedHere reports whether this process proposed a batch.
-func (m *Member) proposedHere(e *statemachine.Envelope) bool {
+func (m *Member) proposedHere(e *logentry.Proposal) bool {
 	return e.Proposer == uint64(m.env.ID()) && e.Incarnation == m.env.Incarnation()
 }
 
-// applyEnvelope applies a normal entry, and responds if it was proposed here.
-func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
+// applyProposal applies a normal entry, and responds if it was proposed here.
+func (m *Member) applyProposal(index, term uint64, e *logentry.Proposal) {
 	isLocal := m.proposedHere(e)
 	affectsLeases := lease.Affects(e.Requests)
 	prevRevision := m.machine.Revision()
@@ -289,11 +291,11 @@ func (m *Member) applyEnvelope(index, term uint64, e *statemachine.Envelope) {
 	forced := m.machine.Following().Forced
 	results, fresh := m.machine.Apply(index, term, e, isLocal || affectsLeases)
 	if err := m.machine.Undecided(); err != nil {
-		m.pause.Halt(err.(*statemachine.ValueError), prevRevision)
+		m.pause.Halt(err.(*store.ValueError), prevRevision)
 		return
 	}
-	if aborted := m.machine.PutOff(); len(aborted) > 0 {
-		m.ports.Observer.PutOff(index, aborted)
+	if aborted := m.machine.Deferred(); len(aborted) > 0 {
+		m.ports.Observer.Deferred(index, aborted)
 	}
 	if m.machine.Following().Forced != forced {
 		m.views.ResetWatchers() // watchers may have seen revisions of the source that are lost

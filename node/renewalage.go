@@ -3,12 +3,12 @@ package node
 import (
 	"time"
 
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
 // renewalAge times the last renewal of a shadow's promotion, for display only. The leader enforces
-// the deadline (package follow), but an operator may query any member.
+// the deadline (package shadow), but an operator may query any member.
 type renewalAge struct {
 	core.NopTask
 	env      *core.Env

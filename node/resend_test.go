@@ -30,7 +30,7 @@ func TestResentEntries_DoNotKeepTheirMessagesInMemory(t *testing.T) {
 	for i := range puts {
 		request := put(fmt.Sprint("k", i), 0)
 		request.Put.Value = make([]byte, valueBytes)
-		c.seat(2).apply(request)
+		c.testMember(2).apply(request)
 		c.run(tick)
 	}
 	runtime.GC()

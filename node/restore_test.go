@@ -11,13 +11,15 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
-// restore gives a seat the data of a backup in which the key k has a value. The ids stay.
-func (s *seat) restore(value string) {
+// restore gives a member the data of a backup in which the key k has a value. The ids stay.
+func (s *testMember) restore(value string) {
 	t := s.c.t
 	t.Helper()
 	with := statemachine.Imported{Revision: 2, Compacted: -1}
@@ -28,7 +30,7 @@ func (s *seat) restore(value string) {
 	}
 	im, err := statemachine.NewImporter(with)
 	if err == nil {
-		err = im.Add(statemachine.Stored{Revision: statemachine.Revision{Main: 2}, Key: []byte("k"), KeyValue: kv})
+		err = im.Add(statemachine.Stored{Revision: store.Revision{Main: 2}, Key: []byte("k"), KeyValue: kv})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -38,14 +40,14 @@ func (s *seat) restore(value string) {
 		t.Fatal(err)
 	}
 	s.wipe()
-	built := func(statemachine.Outside) (*statemachine.Machine, error) { return machine, nil }
+	built := func(store.External) (*statemachine.Machine, error) { return machine, nil }
 	if err := WriteBeginning(s.config(), s.ports(), built); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // tellK says what a member has of the key k.
-func (s *seat) tellK() string {
+func (s *testMember) tellK() string {
 	got, err := s.member.machine.Published().Range(&pb.RangeRequest{Key: []byte("k")})
 	if err != nil || got.Len() != 1 {
 		return fmt.Sprintf("nothing, error %v", err)
@@ -53,7 +55,7 @@ func (s *seat) tellK() string {
 	return fmt.Sprintf("%s, version %d", got.KeyValue(0).GetValue(), got.KeyValue(0).GetVersion())
 }
 
-func (s *seat) saysApart() bool {
+func (s *testMember) saysApart() bool {
 	return slices.ContainsFunc(s.lines[port.Error], func(l string) bool { return strings.Contains(l, "a different history") })
 }
 
@@ -76,12 +78,12 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 		{name: "two are restored from another backup", restored: 2, restoredOnce: true},
 	} {
 		t.Run(one.name, func(t *testing.T) {
-			c := newSeats(t, 3, func(c *Config) {
+			c := newSeats(t, 3, func(c *core.Config) {
 				if one.snapshots {
-					pastConfig(Retained{})(c)
+					pastConfig(core.Retained{})(c)
 				}
 			})
-			for _, s := range c.seats {
+			for _, s := range c.members {
 				if one.restoredOnce {
 					s.restore("earlier backup")
 				}
@@ -93,8 +95,8 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 			}
 			l.putK("old")
 			c.run(3 * time.Second)
-			had := map[*seat]string{}
-			for i, s := range c.seats {
+			had := map[*testMember]string{}
+			for i, s := range c.members {
 				if had[s] = s.tellK(); i < one.restored {
 					s.restore("backup")
 					had[s] = "backup, version 1"
@@ -102,9 +104,9 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 					s.kill()
 				}
 			}
-			odd, majority := c.seats[0], c.seats[1:]
+			odd, majority := c.members[0], c.members[1:]
 			if one.restored == 2 {
-				odd, majority = c.seats[2], c.seats[:2]
+				odd, majority = c.members[2], c.members[:2]
 			}
 			for _, s := range majority {
 				s.open()
@@ -114,7 +116,7 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 			}
 			odd.open()
 			c.run(time.Minute)
-			for _, s := range c.seats {
+			for _, s := range c.members {
 				if got := s.tellK(); s.failed != nil || got != had[s] || !s.saysApart() {
 					t.Fatalf("member %v has %q, and had %q; it has ended with %v, and says %q", s.id, got, had[s], s.failed, s.lines[port.Error])
 				}
@@ -134,7 +136,7 @@ func TestEras_TwoHistoriesAreNotMixed(t *testing.T) {
 				c.until("the third has caught up", func() bool { return odd.tellK() == l.tellK() })
 				c.run(time.Minute)
 				for _, s := range majority {
-					if slices.Contains(s.member.Status().Foreign, odd.id) {
+					if slices.Contains(s.member.Status().ForeignPeers, odd.id) {
 						t.Errorf("member %v still drops what the third says", s.id)
 					}
 				}
@@ -151,12 +153,12 @@ func TestEras_AnotherHistoryIsNotCalledCorrupt(t *testing.T) {
 		c.leader().putK(fmt.Sprint(i))
 	}
 	c.run(3 * time.Second)
-	odd := c.seat(3)
+	odd := c.testMember(3)
 	before := odd.disk.Clone()
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.restore("backup")
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.open()
 	}
 	l := c.elect(1)
@@ -176,7 +178,7 @@ func TestEras_AnotherHistoryIsNotCalledCorrupt(t *testing.T) {
 func TestEras_MembersOfOneBackupFormACluster(t *testing.T) {
 	for _, third := range []string{"restored", "empty"} {
 		c := newSeats(t, 3, nil)
-		for _, s := range c.seats[:2] {
+		for _, s := range c.members[:2] {
 			s.restore("backup")
 			s.open()
 			s.kill() // before it has written anything
@@ -184,19 +186,19 @@ func TestEras_MembersOfOneBackupFormACluster(t *testing.T) {
 		}
 		c.leader().putK("second")
 		if third == "restored" {
-			c.seat(3).restore("backup")
+			c.testMember(3).restore("backup")
 		}
-		c.seat(3).open()
-		c.until("the third has caught up", func() bool { return c.seat(3).tellK() == "second, version 2" })
-		c.seat(3).counts()
+		c.testMember(3).open()
+		c.until("the third has caught up", func() bool { return c.testMember(3).tellK() == "second, version 2" })
+		c.testMember(3).counts()
 		c.run(time.Second)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.kill()
 			s.open()
 		}
 		c.elect(3).putK("third")
 		c.run(time.Minute)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			if got := s.tellK(); s.failed != nil || got != "third, version 3" || s.saysApart() {
 				t.Errorf("the third is %s: member %v has %q; it has ended with %v, and says %q", third, s.id, got, s.failed, s.lines[port.Error])
 			}
@@ -208,7 +210,7 @@ func TestEras_MembersOfOneBackupFormACluster(t *testing.T) {
 func TestEras_DoNotDependOnNames(t *testing.T) {
 	term := func(name string, revision int64) uint64 {
 		with := statemachine.Imported{Revision: revision, Compacted: -1}
-		BeginWith(&with, []Peer{{ID: 1, Name: name}})
+		BeginWith(&with, []core.Peer{{ID: 1, Name: name}})
 		im, err := statemachine.NewImporter(with)
 		if err != nil {
 			t.Fatal(err)
@@ -217,7 +219,7 @@ func TestEras_DoNotDependOnNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return FirstTermOf(machine.Published())
+		return core.FirstTermOf(machine.Published())
 	}
 	if a, b, other := term("a", 1), term("b", 1), term("a", 2); a != b || a == other {
 		t.Errorf("terms %d and %d for one backup, and %d for another", a, b, other)
@@ -232,13 +234,13 @@ func TestRestore_MembersWithoutAQuorumOfOneBackupSayWhyTheyWait(t *testing.T) {
 	} {
 		c := newSeats(t, 3, nil)
 		for i, backup := range backups {
-			c.seats[i].restore(backup)
+			c.members[i].restore(backup)
 		}
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.open()
 		}
 		c.run(10 * time.Second)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			if said := strings.Join(s.lines[port.Warn], "\n"); !strings.Contains(said, "same backup") {
 				t.Errorf("%s: member %v says %q", name, s.id, said)
 			}
@@ -249,12 +251,12 @@ func TestRestore_MembersWithoutAQuorumOfOneBackupSayWhyTheyWait(t *testing.T) {
 // The cluster knows that this member has started, so it must not come back as a candidate.
 func TestRestore_ALateMemberCrashesAsSoonAsItHasJoined(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.restore("a")
 	}
-	c.seat(1).open()
-	c.seat(2).open()
-	l, late := c.leader(), c.seat(3)
+	c.testMember(1).open()
+	c.testMember(2).open()
+	l, late := c.leader(), c.testMember(3)
 	late.open()
 	c.until("it has joined", func() bool { return late.member.bootstrap == nil })
 	late.slowWAL(time.Hour)

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/core"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
-// Lately is the revision of a few minutes ago. Later writes count as recent.
-type Lately struct {
+// RecentRevision is the revision of a few minutes ago. Later writes count as recent.
+type RecentRevision struct {
 	Revision int64
 	For      time.Duration // its age, or 0 before the second sample
 }
@@ -26,7 +26,7 @@ type revisionSampler struct {
 	env *core.Env
 	core.NopTask
 	samples []revisionSample // oldest first
-	oldest  Lately
+	oldest  RecentRevision
 }
 
 type revisionSample struct {
@@ -42,5 +42,5 @@ func (s *revisionSampler) Tick(now port.Instant) {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
 	s.samples = append(s.samples, revisionSample{s.env.Machine().Revision(), now})
-	s.oldest = Lately{s.samples[0].revision, now.Sub(s.samples[0].takenAt)}
+	s.oldest = RecentRevision{s.samples[0].revision, now.Sub(s.samples[0].takenAt)}
 }

@@ -11,11 +11,13 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/internal/request"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // withAndWithoutRunAhead runs a test without run-ahead too, as a control.
@@ -25,18 +27,18 @@ func withAndWithoutRunAhead(t *testing.T, test func(t *testing.T, runAheadBytes 
 }
 
 // slowWAL has only the WAL's lane take so much longer.
-func (s *seat) slowWAL(d time.Duration) { s.lanes[0].SetWait(work + d) }
+func (s *testMember) slowWAL(d time.Duration) { s.lanes[0].SetWait(work + d) }
 
 // TestSnapshotSteps_ReplayNeedsNoAgedValue, with values that are replaced while the snapshot has
 // its view, and waits for the WAL.
 func TestRunAhead_NoValueAgesWhileASnapshotWaits(t *testing.T) {
 	withAndWithoutRunAhead(t, func(t *testing.T, runAheadBytes int) {
-		c := newCluster(t, 3, func(c *Config) {
+		c := newCluster(t, 3, func(c *core.Config) {
 			c.Limits.RunAheadBytes = runAheadBytes
 			c.Limits.HistoryBytes = 1
 			c.ScrubInterval = time.Hour
 		})
-		l, s := c.elect(1).raised(), c.seat(2)
+		l, s := c.elect(1).raised(), c.testMember(2)
 		const keys = 20
 		key := func(i int) string { return fmt.Sprint("k", i) }
 		old := strings.Repeat("v", 200)
@@ -72,11 +74,11 @@ func TestRunAhead_NoValueAgesWhileASnapshotWaits(t *testing.T) {
 
 func TestRunAhead_NoDeltaIsWrittenWhileASnapshotWaits(t *testing.T) {
 	withAndWithoutRunAhead(t, func(t *testing.T, runAheadBytes int) {
-		c := newCluster(t, 3, func(c *Config) {
+		c := newCluster(t, 3, func(c *core.Config) {
 			c.Limits.RunAheadBytes = runAheadBytes
 			c.Limits.ValueMemory = 4 << 20
 		})
-		l, s := c.elect(1).raised(), c.seat(2)
+		l, s := c.elect(1).raised(), c.testMember(2)
 		const keys, size = 20, 20_000
 		for i := range keys {
 			l.apply(putValue(fmt.Sprint("k", i), incompressible(i, size)))
@@ -98,11 +100,11 @@ func TestRunAhead_NoDeltaIsWrittenWhileASnapshotWaits(t *testing.T) {
 
 func TestRunAhead_AFailureReleasesTheViewOfAWaitingSnapshot(t *testing.T) {
 	withAndWithoutRunAhead(t, func(t *testing.T, runAheadBytes int) {
-		c, s := slowMember(t, 2, func(c *Config) { c.Limits.RunAheadBytes = runAheadBytes })
-		c.seat(1).apply(put("a", 0))
+		c, s := slowMember(t, 2, func(c *core.Config) { c.Limits.RunAheadBytes = runAheadBytes })
+		c.testMember(1).apply(put("a", 0))
 		c.run(4 * hop)
 		s.turn(s.member.storage.RenewSnapshot)
-		c.seat(1).apply(put("b", 0))
+		c.testMember(1).apply(put("b", 0))
 		c.run(4 * hop)
 		s.turn(func() { s.member.env.Fail(errors.New("input/output error")) })
 		c.run(time.Minute)
@@ -116,9 +118,9 @@ func TestRunAhead_AFailureReleasesTheViewOfAWaitingSnapshot(t *testing.T) {
 // member restarts with has no user root.
 func TestRunAhead_ARestartRemembersThatAuthenticationMayBeOn(t *testing.T) {
 	withAndWithoutRunAhead(t, func(t *testing.T, runAheadBytes int) {
-		c := newCluster(t, 3, func(c *Config) { c.Limits.RunAheadBytes = runAheadBytes })
+		c := newCluster(t, 3, func(c *core.Config) { c.Limits.RunAheadBytes = runAheadBytes })
 		c.elect(1).raised()
-		s := c.seat(2)
+		s := c.testMember(2)
 		s.join()
 		c.run(2 * time.Second)
 		s.slowWAL(slowWrite)
@@ -131,7 +133,7 @@ func TestRunAhead_ARestartRemembersThatAuthenticationMayBeOn(t *testing.T) {
 		if on, _ := s.member.machine.Published().Auth(); !on {
 			t.Fatal("authentication is off")
 		}
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.kill()
 		}
 		s.open()
@@ -151,10 +153,10 @@ func TestRunAhead_ASlowFollowerKeepsUpUnderLoad(t *testing.T) {
 	for _, every := range []time.Duration{4 * hop, 2 * hop, hop, hop / 2} {
 		t.Run(fmt.Sprint(int(time.Second/every), " puts a second"), func(t *testing.T) {
 			c := newCluster(t, 3, nil)
-			l, s := c.elect(1).raised(), c.seat(2)
+			l, s := c.elect(1).raised(), c.testMember(2)
 			c.run(time.Second)
 			s.slowWAL(3 * tick)
-			began := map[*outcome[Applied]]time.Duration{}
+			began := map[*outcome[core.Applied]]time.Duration{}
 			for i := range int(2 * time.Second / every) {
 				l.propose(put("load", 0))
 				if i%50 == 0 {
@@ -178,11 +180,11 @@ func TestRunAhead_ASlowFollowerKeepsUpUnderLoad(t *testing.T) {
 // rejections as obsolete.
 func TestRunAhead_ANeedlessSnapshotIsConfirmedOnlyIfDurable(t *testing.T) {
 	withAndWithoutRunAhead(t, func(t *testing.T, runAheadBytes int) {
-		c := newCluster(t, 3, func(c *Config) {
+		c := newCluster(t, 3, func(c *core.Config) {
 			keepLittle(c)
 			c.Limits.RunAheadBytes = runAheadBytes
 		})
-		l, s := c.elect(1).raised(), c.seat(3)
+		l, s := c.elect(1).raised(), c.testMember(3)
 		c.run(time.Second)
 		var appends, chunks [][]byte
 		c.lose = func(_, to port.MemberID, payload []byte) bool {
@@ -226,11 +228,11 @@ func TestRunAhead_ANeedlessSnapshotIsConfirmedOnlyIfDurable(t *testing.T) {
 // Only the response to AuthEnable may wait for the local fsync, not that of its whole batch.
 
 // proposeBeside proposes two requests in one batch, and returns the outcome of the first.
-func (s *seat) proposeBeside(r, other *pb.InternalRaftRequest) *outcome[Applied] {
-	o := &outcome[Applied]{}
+func (s *testMember) proposeBeside(r, other *pb.InternalRaftRequest) *outcome[core.Applied] {
+	o := &outcome[core.Applied]{}
 	s.turn(func() {
-		s.member.Propose(Rank{}, r, o.is(s.c))
-		s.member.Propose(Rank{}, other, func(Applied, error) {})
+		s.member.Propose(core.Priority{}, r, o.is(s.c))
+		s.member.Propose(core.Priority{}, other, func(core.Applied, error) {})
 	})
 	return o
 }
@@ -248,7 +250,7 @@ func withAndWithoutAuthEnable(t *testing.T, test func(*testing.T, *pb.InternalRa
 func TestAuthEnable_TimesOutIfTheDiskHangs(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1).raised()
-	s := c.seat(2)
+	s := c.testMember(2)
 	const root = statemachine.RootName
 	s.apply(&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: root}})
 	s.apply(&pb.InternalRaftRequest{
@@ -272,7 +274,7 @@ func TestAuthEnable_ARemovedMemberDoesNotDenyAnAppliedWrite(t *testing.T) {
 		for lead := range 8 {
 			t.Run(fmt.Sprint(lead), func(t *testing.T) {
 				c := newCluster(t, 3, nil)
-				l, s := c.elect(1).raised(), c.seat(2)
+				l, s := c.elect(1).raised(), c.testMember(2)
 				c.run(2 * time.Second)
 				// The batch and the removal queue behind this write, and share the next one.
 				s.slowWAL(20 * hop)
@@ -280,7 +282,7 @@ func TestAuthEnable_ARemovedMemberDoesNotDenyAnAppliedWrite(t *testing.T) {
 				c.run(time.Duration(16+lead) * hop)
 				o := s.proposeBeside(put("k", 0), other)
 				c.run(hop + hop/2)
-				l.change(statemachine.Remove, s.id)
+				l.change(logentry.Remove, s.id)
 				c.until("the put is answered", o.come)
 				c.run(tick)
 				if l.holds("k") && o.value.Index == 0 && request.CertainlyNotApplied(o.err) {
@@ -297,7 +299,7 @@ func TestAuthEnable_KeepsItsValuesThroughACompaction(t *testing.T) {
 		for _, later := range []struct{ puts, bytes int }{{0, 0}, {1, 1}, {20, 1}, {20, 600}} {
 			t.Run(fmt.Sprint(later.puts, " puts of ", later.bytes), func(t *testing.T) {
 				c, l := withColdValue(t, 3, format.Newest)
-				s := c.seat(2)
+				s := c.testMember(2)
 				s.slowWAL(4 * tick)
 				o := s.proposeBeside(takeCold(), other)
 				c.run(20 * hop)
@@ -320,9 +322,9 @@ func TestAuthEnable_KeepsItsValuesThroughACompaction(t *testing.T) {
 }
 
 // The transport keeps 4,096 urgent messages for a peer, and then drops the oldest.
-func TestAppendsUnderWay_AcknowledgementsFitTheUrgentQueue(t *testing.T) {
+func TestAppendsInFlight_AcknowledgementsFitTheUrgentQueue(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	l, s := c.elect(1).raised(), c.seat(2)
+	l, s := c.elect(1).raised(), c.testMember(2)
 	c.run(time.Second)
 	s.slowWAL(8 * tick)
 	bursts, most := map[time.Duration]int{}, 0

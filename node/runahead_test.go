@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -13,11 +14,11 @@ import (
 const slowWrite = 5 * tick
 
 // slowMember returns a cluster of three that member 1 leads, and one member whose disk is slow.
-func slowMember(t *testing.T, id port.MemberID, change func(*Config)) (*cluster, *seat) {
+func slowMember(t *testing.T, id port.MemberID, change func(*core.Config)) (*cluster, *testMember) {
 	c := newCluster(t, 3, change)
 	c.elect(1)
 	c.run(2 * time.Second)
-	slow := c.seat(id)
+	slow := c.testMember(id)
 	slow.stall(slowWrite)
 	return c, slow
 }
@@ -30,7 +31,7 @@ func TestRunAhead_ASlowDiskDelaysNoRequest(t *testing.T) {
 				write := slow.propose(put(fmt.Sprint("k", i), 0))
 				c.run(work + 8*hop)
 				read := &outcome[*statemachine.View]{}
-				slow.turn(func() { slow.member.Linearize(Rank{}, read.is(c)) })
+				slow.turn(func() { slow.member.Linearize(core.Priority{}, read.is(c)) })
 				c.run(4 * hop)
 				if !write.come() || write.err != nil || !read.come() || read.err != nil {
 					t.Fatalf("round %d: the put has %+v, and the read %+v", i, write, read)
@@ -52,7 +53,7 @@ func TestRunAhead_AQuorumStillNeedsItsFsyncs(t *testing.T) {
 	for name, id := range map[string]port.MemberID{"leader": 1, "follower": 2} {
 		t.Run(name, func(t *testing.T) {
 			c, slow := slowMember(t, id, nil)
-			c.seat(3).kill()
+			c.testMember(3).kill()
 			write := slow.propose(put("k", 0))
 			if c.run(slowWrite - hop); write.come() {
 				t.Fatal("a write is answered that only one member has fsynced")
@@ -64,10 +65,10 @@ func TestRunAhead_AQuorumStillNeedsItsFsyncs(t *testing.T) {
 
 func TestRunAhead_EndsAtItsLimit(t *testing.T) {
 	const limit = 500
-	c, slow := slowMember(t, 2, func(c *Config) { c.Limits.RunAheadBytes = limit })
-	var last Applied
+	c, slow := slowMember(t, 2, func(c *core.Config) { c.Limits.RunAheadBytes = limit })
+	var last core.Applied
 	for i := range 12 {
-		last = c.seat(1).apply(put(fmt.Sprint("k", i), 0))
+		last = c.testMember(1).apply(put(fmt.Sprint("k", i), 0))
 	}
 	c.run(4 * hop)
 	status := slow.member.Status()
@@ -81,9 +82,9 @@ func TestRunAhead_EndsAtItsLimit(t *testing.T) {
 func TestRunAhead_EndsWhenTheDiskStalls(t *testing.T) {
 	c, slow := slowMember(t, 2, nil)
 	slow.stall(time.Minute)
-	c.seat(1).apply(put("a", 0))
+	c.testMember(1).apply(put("a", 0))
 	c.until("the disk counts as stalled", func() bool { return slow.member.Status().Stalled })
-	last := c.seat(1).apply(put("b", 0))
+	last := c.testMember(1).apply(put("b", 0))
 	if c.run(time.Second); slow.member.Status().Applied >= last.Index {
 		t.Fatal("a member with a stalled disk applies new entries")
 	}
@@ -91,7 +92,7 @@ func TestRunAhead_EndsWhenTheDiskStalls(t *testing.T) {
 
 // The leader evicts entries from memory, and reads them back from its WAL for a lagging follower.
 func TestRunAhead_UnsyncedEntriesStayInMemory(t *testing.T) {
-	c, slow := slowMember(t, 1, func(c *Config) { c.CatchUpEntries = 1 })
+	c, slow := slowMember(t, 1, func(c *core.Config) { c.CatchUpEntries = 1 })
 	for i := range 10 {
 		slow.apply(put(fmt.Sprint("k", i), 0))
 	}

@@ -9,27 +9,29 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // This file has what tests need to bring a cluster into one exact situation.
 
 // change asks for a change of the members, without the strict check.
-func (s *seat) change(kind statemachine.MemberChangeKind, id port.MemberID) *outcome[Applied] {
-	o := &outcome[Applied]{}
-	change := statemachine.MemberChange{Kind: kind, Member: statemachine.MemberInfo{ID: uint64(id)}}
-	if kind == statemachine.AddLearner || kind == statemachine.AddVoter {
+func (s *testMember) change(kind logentry.MemberChangeKind, id port.MemberID) *outcome[core.Applied] {
+	o := &outcome[core.Applied]{}
+	change := logentry.MemberChange{Kind: kind, Member: logentry.MemberInfo{ID: uint64(id)}}
+	if kind == logentry.AddLearner || kind == logentry.AddVoter {
 		change.Member.PeerURLs = s.c.peer(id).PeerURLs
 	}
-	s.turn(func() { s.member.ChangeMembers(Change{MemberChange: change}, o.is(s.c)) })
+	s.turn(func() { s.member.ChangeMembers(membership.Change{MemberChange: change}, o.is(s.c)) })
 	return o
 }
 
 // changed makes a change of the members, and waits for its answer.
-func (s *seat) changed(kind statemachine.MemberChangeKind, id port.MemberID) Applied {
+func (s *testMember) changed(kind logentry.MemberChangeKind, id port.MemberID) core.Applied {
 	s.c.t.Helper()
 	o := s.change(kind, id)
 	if s.c.until("a change is applied", o.come); o.err != nil {
@@ -39,17 +41,17 @@ func (s *seat) changed(kind statemachine.MemberChangeKind, id port.MemberID) App
 }
 
 // addLearner adds a learner, starts it, and lets it catch up.
-func (s *seat) addLearner() *seat {
+func (s *testMember) addLearner() *testMember {
 	s.c.t.Helper()
-	s.changed(statemachine.AddLearner, port.MemberID(len(s.c.seats)+1))
-	learner := s.c.addSeat()
+	s.changed(logentry.AddLearner, port.MemberID(len(s.c.members)+1))
+	learner := s.c.addMember()
 	learner.open()
 	s.c.run(3 * time.Second)
 	return learner
 }
 
 // raised waits until the member's cluster has the newest format version.
-func (s *seat) raised() *seat {
+func (s *testMember) raised() *testMember {
 	s.c.t.Helper()
 	s.c.until("the format version is raised", func() bool { return s.member.machine.Format() == format.Newest })
 	return s
@@ -71,7 +73,7 @@ func appendsBeyond(payload []byte, index uint64) bool {
 }
 
 // voters are those whom the member's raft counts.
-func (s *seat) voters() []uint64 {
+func (s *testMember) voters() []uint64 {
 	return slices.Sorted(maps.Keys(s.member.raft.Status().Config.Voters.IDs()))
 }
 
@@ -82,8 +84,8 @@ type hungLane struct {
 	jobs     [][2]func()
 }
 
-// hang makes one of the lanes of the seat's present member hang.
-func (s *seat) hang(lane *port.Lane) *hungLane {
+// hang makes one of the lanes of the member's current run hang.
+func (s *testMember) hang(lane *port.Lane) *hungLane {
 	l := &hungLane{Lane: *lane}
 	*lane = l
 	return l
@@ -107,7 +109,7 @@ func (l *hungLane) release() {
 }
 
 // inFiles has values leave the memory at once, a few to a file, and the log be short.
-func inFiles(c *Config) {
+func inFiles(c *core.Config) {
 	keepLittle(c)
 	c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 100, 1, 4000
 }

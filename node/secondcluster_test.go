@@ -7,19 +7,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // grownCluster returns three voters, of which the first has bootstrapped alone and follows.
-func grownCluster(t *testing.T) (c *cluster, first *seat) {
-	c = newCluster(t, 1, func(c *Config) { c.BootstrapDelay = time.Second })
+func grownCluster(t *testing.T) (c *cluster, first *testMember) {
+	c = newCluster(t, 1, func(c *core.Config) { c.BootstrapDelay = time.Second })
 	first = c.elect(1)
 	for range 2 {
-		added := c.addSeat()
-		first.changed(statemachine.AddVoter, added.id)
+		added := c.addMember()
+		first.changed(logentry.AddVoter, added.id)
 		added.open()
 		added.counts()
 	}
@@ -32,13 +34,13 @@ func TestBootstrap_AWipedFirstMemberIsRefused(t *testing.T) {
 	first.wipe()
 	first.open()
 	c.run(5 * time.Second)
-	if !errors.Is(first.failed, ErrBootstrapped) || first.member.log.LastIndex() > 0 {
+	if !errors.Is(first.failed, membership.ErrBootstrapped) || first.member.log.LastIndex() > 0 {
 		t.Errorf("it has %d entries, and the error %v", first.member.log.LastIndex(), first.failed)
 	}
 }
 
 func TestBootstrap_OnlyTheFirstStartListens(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.BootstrapDelay = time.Second })
+	c := newCluster(t, 1, func(c *core.Config) { c.BootstrapDelay = time.Second })
 	s := c.leader()
 	s.kill()
 	s.open()
@@ -50,34 +52,34 @@ func TestBootstrap_OnlyTheFirstStartListens(t *testing.T) {
 
 func TestHistory_ALoneMemberYieldsOnlyToALeader(t *testing.T) {
 	c, first := grownCluster(t)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.kill()
 	}
 	first.wipe()
 	first.open()
 	c.leader().apply(put("second", 0))
-	c.seat(2).open()
+	c.testMember(2).open()
 	c.run(time.Minute)
 	if first.failed != nil {
 		t.Fatalf("one returning member stops it: %v", first.failed)
 	}
-	c.seat(3).open()
+	c.testMember(3).open()
 	c.until("it exits", func() bool { return first.failed != nil })
-	if !errors.Is(first.failed, ErrStaleData) || !first.holds("second") {
+	if !errors.Is(first.failed, core.ErrStaleData) || !first.holds("second") {
 		t.Errorf("it exits with %v, or lacks its data", first.failed)
 	}
 }
 
 func TestHistory_AMemberWithASecondVoterDoesNotYield(t *testing.T) {
 	c, first := grownCluster(t)
-	old := c.seats[1:]
+	old := c.members[1:]
 	for _, s := range old {
 		s.kill()
 	}
 	first.wipe()
 	first.open()
-	added := c.addSeat()
-	c.leader().changed(statemachine.AddVoter, added.id)
+	added := c.addMember()
+	c.leader().changed(logentry.AddVoter, added.id)
 	added.open()
 	added.counts()
 	for _, s := range old {
@@ -87,13 +89,13 @@ func TestHistory_AMemberWithASecondVoterDoesNotYield(t *testing.T) {
 	first.kill()
 	first.open()
 	c.run(10 * time.Second)
-	if first.failed != nil || len(first.member.Status().Foreign) == 0 {
-		t.Errorf("error %v, foreign peers %v", first.failed, first.member.Status().Foreign)
+	if first.failed != nil || len(first.member.Status().ForeignPeers) == 0 {
+		t.Errorf("error %v, foreign peers %v", first.failed, first.member.Status().ForeignPeers)
 	}
 }
 
 // timesLogged counts the warnings and errors that contain all parts.
-func (s *seat) timesLogged(parts ...string) (n int) {
+func (s *testMember) timesLogged(parts ...string) (n int) {
 	for _, line := range slices.Concat(s.lines[port.Warn], s.lines[port.Error]) {
 		if !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {
 			n++
@@ -104,16 +106,16 @@ func (s *seat) timesLogged(parts ...string) (n int) {
 
 // Remove 3, add 4, 2 dies, 4 starts: two of the three listed voters run.
 func TestAdmission_WaitingMembersRepeatTheWayOut(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.QuorumAdvice = "more advice" })
+	c := newCluster(t, 3, func(c *core.Config) { c.QuorumAdvice = "more advice" })
 	l := c.elect(1)
-	c.seat(3).kill()
-	l.changed(statemachine.Remove, 3)
-	added := c.addSeat()
-	l.changed(statemachine.AddVoter, added.id)
-	c.seat(2).kill()
+	c.testMember(3).kill()
+	l.changed(logentry.Remove, 3)
+	added := c.addMember()
+	l.changed(logentry.AddVoter, added.id)
+	c.testMember(2).kill()
 	added.open()
 	c.run(time.Hour / 4)
-	for _, s := range []*seat{l, added} {
+	for _, s := range []*testMember{l, added} {
 		n := s.timesLogged("does not count", "reconnect 2 (http://2)", "#recover-from-quorum-loss")
 		if n < 15 {
 			t.Errorf("member %v logs the way out %d times: %q", s.id, n, s.lines[port.Warn])
@@ -122,14 +124,14 @@ func TestAdmission_WaitingMembersRepeatTheWayOut(t *testing.T) {
 	if l.timesLogged("more advice") < 15 {
 		t.Error("Config.QuorumAdvice is not repeated")
 	}
-	c.seat(2).open()
+	c.testMember(2).open()
 	added.counts()
 }
 
 func TestBootstrap_AJoinerThatNoPeerListsSaysSo(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(1)
-	joiner := c.addSeat()
+	joiner := c.addMember()
 	joiner.open()
 	c.run(10 * time.Second)
 	if joiner.timesLogged("add the member again") == 0 {
@@ -139,11 +141,11 @@ func TestBootstrap_AJoinerThatNoPeerListsSaysSo(t *testing.T) {
 
 func TestLineage_ItsLossIsDamage(t *testing.T) {
 	for _, snapshotEntries := range []uint64{0, 5} {
-		c := newCluster(t, 3, func(c *Config) { c.SnapshotEntries = snapshotEntries })
+		c := newCluster(t, 3, func(c *core.Config) { c.SnapshotEntries = snapshotEntries })
 		s := c.elect(1)
 		s.fillKeys()
 		s.kill()
-		if err := s.disk.Remove(lineage.Name); err != nil {
+		if err := s.disk.Remove(identity.Name); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.tryOpen(); !errors.Is(err, wal.ErrCorrupt) {

@@ -3,15 +3,15 @@ package node
 import (
 	"time"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/raftlog"
-	"github.com/detcd/detcd/node/internal/shipper"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/raftlog"
 )
 
 // BackupFlushTimeout is how much longer Member.Stop can take with continuous backup.
-const BackupFlushTimeout = shipper.FlushTimeout
+const BackupFlushTimeout = backup.FlushTimeout
 
 // DrainTimeout is how long the calls in flight may take between Member.PrepareStop and Member.Stop.
 const DrainTimeout = 1500 * time.Millisecond
@@ -43,7 +43,7 @@ func (s *shutdown) begin(done func()) {
 	s.owner.BeginStop()
 	s.done = done
 	if s.env.Err() != nil {
-		s.env.Later(s.onWALClosed)
+		s.env.AfterTurn(s.onWALClosed)
 		return
 	}
 	s.maybeTransfer()
@@ -68,8 +68,8 @@ var markTransferTimedOut = mark.Rare("a stopping leader's leadership transfer ti
 
 // Tick continues the shutdown once the leadership transfer has finished or timed out.
 func (s *shutdown) Tick(now port.Instant) {
-	if s.env.Stopping() && !s.log.Closing() && (s.env.Role() != Leader || now >= s.deadline) {
-		markTransferTimedOut.HitIf(s.env.Role() == Leader)
+	if s.env.Stopping() && !s.log.Closing() && (s.env.Role() != core.Leader || now >= s.deadline) {
+		markTransferTimedOut.HitIf(s.env.Role() == core.Leader)
 		s.shutDown()
 	}
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 )
 
 // catchUpUnderWrites returns a cluster in which member 3 lags behind leader 1, and a function that
@@ -15,19 +16,19 @@ func catchUpUnderWrites(
 	t *testing.T, entries int, slow ...int,
 ) (*cluster, func(time.Duration) bool) {
 	const valueBytes = 1000
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepOnDisk(c)
 		c.RetainBytes, c.SegmentBytes, c.SnapshotEntries = 64<<20, 64<<10, 1000
 		c.CatchUpEntries, c.CatchUpBytes = 40, 1<<20
 		c.ChunkBytes, c.Limits.ReadBackChunks = valueBytes+100, entries
 	})
-	l, f := c.elect(1).raised(), c.seat(3)
+	l, f := c.elect(1).raised(), c.testMember(3)
 	f.cut = true
 	for i := range 300 {
 		l.apply(putValue("k", noiseOf(i, valueBytes)))
 	}
 	for _, i := range slow {
-		c.seats[i-1].lanes[3].SetWait(time.Second)
+		c.members[i-1].lanes[3].SetWait(time.Second)
 	}
 	f.cut = false
 	return c, func(d time.Duration) bool {
@@ -44,29 +45,29 @@ func catchUpUnderWrites(
 
 func TestSlowReads_ALeaderThatWritesOutrunHandsOver(t *testing.T) {
 	c, catchesUp := catchUpUnderWrites(t, 5, 1)
-	if catchesUp(9*time.Second) || !c.seat(1).leads() {
+	if catchesUp(9*time.Second) || !c.testMember(1).leads() {
 		t.Fatal("the reads must first keep the follower out")
 	}
-	if !catchesUp(5*time.Second) || !c.seat(2).leads() {
-		t.Errorf("member 3 has %+v, and member %d leads", c.seat(3).health(), c.leader().id)
+	if !catchesUp(5*time.Second) || !c.testMember(2).leads() {
+		t.Errorf("member 3 has %+v, and member %d leads", c.testMember(3).health(), c.leader().id)
 	}
 }
 
 func TestSlowReads_ALeaderThatGainsStays(t *testing.T) {
 	c, catchesUp := catchUpUnderWrites(t, 20, 1)
-	term := c.seat(1).member.Status().Term
+	term := c.testMember(1).member.Status().Term
 	if catchesUp(20 * time.Second) {
 		t.Fatal("the catch-up must outlast the limit for reads")
 	}
 	if !catchesUp(time.Minute) || c.leader().member.Status().Term != term {
-		t.Errorf("member 3 has %+v, and member %d leads", c.seat(3).health(), c.leader().id)
+		t.Errorf("member 3 has %+v, and member %d leads", c.testMember(3).health(), c.leader().id)
 	}
 }
 
 // Its reads never reach the entries in memory, but the follower is only two reads behind.
 func TestSlowReads_ALeaderStaysForAHealthyFollower(t *testing.T) {
 	c, _ := catchUpUnderWrites(t, 500)
-	l := c.seat(1)
+	l := c.testMember(1)
 	l.member.env.Config().CatchUpEntries = 1
 	l.lanes[3].SetWait(3 * tick)
 	for range 300 {
@@ -81,7 +82,7 @@ func TestSlowReads_ALeaderStaysForAHealthyFollower(t *testing.T) {
 func TestSlowReads_EqualDisksKeepTheirLeaderAndItsClients(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	c, catchesUp := catchUpUnderWrites(t, 5, 1, 2, 3)
-	term := c.seat(1).member.Status().Term
+	term := c.testMember(1).member.Status().Term
 	catchesUp(7 * time.Minute)
 	l := c.leader()
 	elections := l.member.Status().Term - term
@@ -95,19 +96,19 @@ func TestSlowReads_EqualDisksKeepTheirLeaderAndItsClients(t *testing.T) {
 func TestSlowReads_ASnapshotFromASlowDiskFinishes(t *testing.T) {
 	const job = 8 * time.Second
 	for electionTicks, want := range map[int]uint64{10: 0, 5: 1} {
-		c := newCluster(t, 3, func(c *Config) {
+		c := newCluster(t, 3, func(c *core.Config) {
 			keepLittle(c)
 			c.ElectionTicks = electionTicks
-			c.ChunkBytes, c.Limits.ChunksUnderWay = 512, 4
+			c.ChunkBytes, c.Limits.ChunksInFlight = 512, 4
 		})
-		l, f := c.elect(1).raised(), c.seat(3)
+		l, f := c.elect(1).raised(), c.testMember(3)
 		f.cut = true
 		for i := range 200 {
 			l.apply(putValue(fmt.Sprint(i), noiseOf(i, 512)))
 		}
 		c.run(5 * time.Second)
 		before := l.member.Status()
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.lanes[3].SetWait(job)
 		}
 		f.cut = false

@@ -2,6 +2,8 @@ package node
 
 import (
 	"fmt"
+
+	"github.com/detcd/detcd/node/core"
 	"strings"
 	"testing"
 	"time"
@@ -9,18 +11,18 @@ import (
 
 // A member that is killed again and again, each time before its log has grown enough for a snapshot, takes one all the same. Else its log would
 // grow without end, and each start would take longer, and more memory.
-func TestSnapshot_ComesAlsoWhereNoLifeIsLongEnough(t *testing.T) {
-	const due, perLife = 64 << 10, 16 << 10
-	c := newCluster(t, 1, func(c *Config) { c.SnapshotBytes, c.SegmentBytes = due, 256<<10 })
-	s := c.seat(1)
-	for life := range 3 * due / perLife {
+func TestSnapshot_ComesAlsoWhereNoRunIsLongEnough(t *testing.T) {
+	const due, perRun = 64 << 10, 16 << 10
+	c := newCluster(t, 1, func(c *core.Config) { c.SnapshotBytes, c.SegmentBytes = due, 256<<10 })
+	s := c.testMember(1)
+	for run := range 3 * due / perRun {
 		l := c.elect(1)
 		for i := range 4 {
-			l.apply(put(fmt.Sprint("k", i, strings.Repeat("x", perLife/4)), 0))
+			l.apply(put(fmt.Sprint("k", i, strings.Repeat("x", perRun/4)), 0))
 		}
 		if got := s.member.Status().SnapshotIndex; got > 0 {
-			if (life+1)*perLife < due {
-				t.Fatalf("a snapshot in life %d, before one is due", life)
+			if (run+1)*perRun < due {
+				t.Fatalf("a snapshot in life %d, before one is due", run)
 			}
 			return
 		}
@@ -33,7 +35,7 @@ func TestSnapshot_ComesAlsoWhereNoLifeIsLongEnough(t *testing.T) {
 // A compaction that removes most of the state brings a snapshot: else a start would read what nobody can ask for any more.
 func TestSnapshot_ComesAfterACompactionThatRemovesMost(t *testing.T) {
 	const due = 64 << 10
-	c := newCluster(t, 1, func(c *Config) { c.SnapshotBytes = due })
+	c := newCluster(t, 1, func(c *core.Config) { c.SnapshotBytes = due })
 	l := c.leader()
 	for range 3 * due / 1000 {
 		l.apply(put("k"+strings.Repeat("x", 1000), 0))
@@ -62,7 +64,7 @@ func TestSnapshot_ComesAfterACompactionThatRemovesMost(t *testing.T) {
 // etcd's users choose a low count, which must not rewrite a large store for a few small writes.
 func TestSnapshot_CountAppliesOnlyWhileCheap(t *testing.T) {
 	const count, small, puts = 5, 8 << 10, 100
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		c.SnapshotEntries, c.Limits.SmallSnapshotBytes = count, small
 	})
 	l := c.leader()
@@ -89,7 +91,7 @@ func TestSnapshot_CountAppliesOnlyWhileCheap(t *testing.T) {
 }
 
 func TestSnapshot_ACountOfOneDoesNotRewriteASmallStore(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.SnapshotEntries = 1 })
+	c := newCluster(t, 1, func(c *core.Config) { c.SnapshotEntries = 1 })
 	l := c.leader()
 	l.apply(put(strings.Repeat("k", 100<<10), 0))
 	c.run(time.Second)
@@ -103,7 +105,7 @@ func TestSnapshot_ACountOfOneDoesNotRewriteASmallStore(t *testing.T) {
 // A member at rest does not wait for a snapshot until the log has grown by as much as under load.
 func TestSnapshot_ComesEarlyAtRest(t *testing.T) {
 	const due = 64 << 10
-	c := newCluster(t, 1, func(c *Config) { c.SnapshotBytes = due })
+	c := newCluster(t, 1, func(c *core.Config) { c.SnapshotBytes = due })
 	l := c.leader()
 	for range due / 2 / 1000 {
 		l.apply(put("k"+strings.Repeat("x", 1000), 0))
@@ -117,7 +119,7 @@ func TestSnapshot_ComesEarlyAtRest(t *testing.T) {
 // Where a start may not have enough memory for all of the log, it does not get as long.
 func TestSnapshot_ComesEarlyWhereMemoryIsShort(t *testing.T) {
 	const due = 64 << 10
-	c := newCluster(t, 1, func(c *Config) { c.SnapshotBytes = due })
+	c := newCluster(t, 1, func(c *core.Config) { c.SnapshotBytes = due })
 	l := c.leader()
 	fill := func() {
 		for range due / 3 / 1000 {
@@ -136,7 +138,7 @@ func TestSnapshot_ComesEarlyWhereMemoryIsShort(t *testing.T) {
 // Old segments go one at a time. A member that is stopped meanwhile leaves the rest for its next
 // start: its log is closed by then.
 func TestSnapshot_AStopEndsTheRemovalOfOldSegments(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		keepLittle(c)
 		c.SnapshotEntries = 300
 	})

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -56,7 +57,7 @@ func (d *slowSnapshots) next() {
 	})
 }
 
-func (s *seat) beginSlowSnapshot() {
+func (s *testMember) beginSlowSnapshot() {
 	ports := &s.member.ports
 	slow := &slowSnapshots{Disk: ports.SnapshotDisk, clock: ports.Clock}
 	ports.SnapshotDisk = slow
@@ -65,11 +66,11 @@ func (s *seat) beginSlowSnapshot() {
 }
 
 // inSlowSnapshots returns a cluster whose members have all begun a snapshot of about 10 s.
-func inSlowSnapshots(t *testing.T) (*cluster, *seat) {
-	c := newCluster(t, 3, func(c *Config) {
+func inSlowSnapshots(t *testing.T) (*cluster, *testMember) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		c.Limits.ValuesFrom = 2000
 		c.Limits.ValueMemory = 4000
-		c.Limits.SwampedBytes = 20_000
+		c.Limits.ValueBacklogBytes = 20_000
 		c.Limits.SnapshotBlockBytes = 64
 		c.Limits.SnapshotFillBytes = 64
 	})
@@ -79,7 +80,7 @@ func inSlowSnapshots(t *testing.T) (*cluster, *seat) {
 	}
 	l.apply(putValue("large", incompressible(0, 3000))) // leaves the memory during the snapshot
 	c.run(2 * tick)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.beginSlowSnapshot()
 	}
 	return c, l
@@ -91,7 +92,7 @@ func TestSnapshotSteps_WritesGoOnWhileAllMembersSnapshot(t *testing.T) {
 		l.apply(putValue("large", incompressible(0, 3000)+fmt.Sprint(i)))
 		c.run(tick)
 	}
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if !s.member.storage.Saving() {
 			t.Fatalf("the puts have waited for the snapshot of member %d", s.id)
 		}
@@ -102,7 +103,7 @@ func TestSnapshotSteps_WritesGoOnWhileAllMembersSnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := c.seat(2)
+	f := c.testMember(2)
 	f.kill()
 	f.open()
 	c.until("the WAL is replayed", func() bool { return f.member.machine.Revision() == want })
@@ -126,9 +127,9 @@ func TestSnapshotSteps_CloseDiscardsAnUnfinishedFile(t *testing.T) {
 }
 
 // A short value is replaced while a snapshot is written in which it is still the newest. Entries
-// compare short values without findings, so replaying them must not depend on a value file.
+// compare short values without read sets, so replaying them must not depend on a value file.
 func TestSnapshotSteps_ReplayNeedsNoAgedValue(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		c.Limits.HistoryBytes = 1
 		c.Limits.SnapshotBlockBytes = 64
 		c.Limits.SnapshotFillBytes = 64

@@ -7,15 +7,17 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/node/space"
 )
 
 func TestShortage_OfMemoryRaisesTheAlarmUntilThereIsRoom(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) { c.AlarmQuota = 1 << 30 })
+	c := newCluster(t, 3, func(c *core.Config) { c.AlarmQuota = 1 << 30 })
 	l := c.leader().raised()
-	f, limit := c.seat(l.id%3+1), space.Limit{}
-	f.member.ports.Space = &SpacePorts{Lane: f.member.ports.ReachLane,
+	f, limit := c.testMember(l.id%3+1), space.Limit{}
+	f.member.ports.Space = &quota.SpacePorts{Lane: f.member.ports.WatermarkLane,
 		MemoryLimit: func() space.Limit { return limit }}
 	for _, limit.Bytes = range []int64{1 << 30, 20_000, 1 << 30} {
 		if limit.Bytes == 1<<30 && len(l.alarms()) == 0 {
@@ -23,7 +25,7 @@ func TestShortage_OfMemoryRaisesTheAlarmUntilThereIsRoom(t *testing.T) {
 		}
 		c.run(6 * time.Second)
 		short := limit.Bytes < 1<<30
-		if f.member.Status().Short != short || (len(l.alarms()) == 1) != short {
+		if f.member.Status().NeedsSpaceAlarm != short || (len(l.alarms()) == 1) != short {
 			t.Errorf("with %d bytes, the alarms are %v", limit.Bytes, l.alarms())
 		}
 	}
@@ -49,13 +51,13 @@ func TestShortage_CountsTheLogFromTheSnapshotThatIsThere(t *testing.T) {
 // The member lags by more than the request timeout, so it never learns that it has been published.
 // It does make progress, so the leader leaves its alarm to it.
 func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
 		c.RequestTimeout = 2 * time.Second
 	})
 	l := c.elect(1).raised()
 	l.apply(large("a"))
-	f, limit := c.seat(2), space.Limit{Bytes: 20_000}
+	f, limit := c.testMember(2), space.Limit{Bytes: 20_000}
 	f.kill()
 	f.memoryLimit = func() space.Limit { return limit }
 	f.open()
@@ -83,12 +85,12 @@ func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
 
 // A member that catches up passes through states that the cluster has left behind.
 func TestShortage_AJoiningMemberRaisesNoAlarmForAPastPeak(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
 		c.RequestTimeout = 2 * time.Second
 	})
 	l := c.elect(1).raised()
-	f := c.seat(2)
+	f := c.testMember(2)
 	f.kill()
 	f.memoryLimit = func() space.Limit { return space.Limit{Bytes: 20_000} }
 	f.open()
@@ -113,11 +115,11 @@ func TestShortage_AJoiningMemberRaisesNoAlarmForAPastPeak(t *testing.T) {
 // startBehind restarts member 2 with memory for less than one large value. It then catches up with
 // ten of them, one at a time.
 func startBehind(t *testing.T, limit *space.Limit) (c *cluster, joined *int) {
-	c = newCluster(t, 3, func(c *Config) {
+	c = newCluster(t, 3, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
-		c.Limits.AppendBytes, c.Limits.AppendsUnderWay = 1, 1
+		c.Limits.AppendBytes, c.Limits.AppendsInFlight = 1, 1
 	})
-	l, f := c.elect(1).raised(), c.seat(2)
+	l, f := c.elect(1).raised(), c.testMember(2)
 	c.run(time.Second)
 	f.kill()
 	for range 10 {
@@ -133,14 +135,14 @@ func TestShortage_AJoiningMemberStopsTakingData(t *testing.T) {
 	for name, relieve := range map[string]func(*cluster, *space.Limit){
 		"more memory": func(_ *cluster, limit *space.Limit) { limit.Bytes = 1 << 30 },
 		"a compaction": func(c *cluster, _ *space.Limit) {
-			c.seat(1).apply(put("a", 0))
-			c.seat(1).compactsAll()
+			c.testMember(1).apply(put("a", 0))
+			c.testMember(1).compactsAll()
 		},
-		"the quorum needs it": func(c *cluster, _ *space.Limit) { c.seat(3).kill() },
+		"the quorum needs it": func(c *cluster, _ *space.Limit) { c.testMember(3).kill() },
 	} {
 		limit := space.Limit{Bytes: 60_000}
 		c, joined := startBehind(t, &limit)
-		l, f := c.seat(1), c.seat(2)
+		l, f := c.testMember(1), c.testMember(2)
 		for range 20 {
 			c.run(time.Second)
 			l.apply(put("k", 0))
@@ -151,7 +153,7 @@ func TestShortage_AJoiningMemberStopsTakingData(t *testing.T) {
 		}
 		relieve(c, &limit)
 		c.run(time.Minute)
-		needed := c.seat(3).member == nil
+		needed := c.testMember(3).member == nil
 		if *joined != 1 || (len(l.alarms()) > 0) != needed {
 			t.Errorf("%s: it has joined %d times, and the alarms are %v", name, *joined, l.alarms())
 		}
@@ -160,11 +162,11 @@ func TestShortage_AJoiningMemberStopsTakingData(t *testing.T) {
 
 // Values on disk keep the stored size up, while the keys that took the memory are gone.
 func TestShortage_DeletingSmallKeysRescuesAJoiningMember(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		c.AlarmQuota = 1 << 30
-		c.Limits.AppendBytes, c.Limits.AppendsUnderWay = 1, 1
+		c.Limits.AppendBytes, c.Limits.AppendsInFlight = 1, 1
 	})
-	l, f := c.elect(1).raised(), c.seat(2)
+	l, f := c.elect(1).raised(), c.testMember(2)
 	for i := range 60 {
 		l.apply(putValue(fmt.Sprint("large", i), noiseOf(i, 60_000)))
 	}
@@ -199,7 +201,7 @@ func TestShortage_AJoiningMemberWithEnoughMemoryIsNotDelayed(t *testing.T) {
 	c, joined := startBehind(t, &space.Limit{Bytes: 1 << 20})
 	for range 100 {
 		c.run(tick)
-		if c.seat(2).health().Cause == DiskFull {
+		if c.testMember(2).health().Cause == DiskFull {
 			t.Fatal("it has stopped")
 		}
 	}
@@ -213,7 +215,7 @@ func (c *cluster) delayAppends(id port.MemberID, delay time.Duration) {
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		delayed := to == id && isAppend(payload)
 		if delayed {
-			c.seat(from).host.Clock().After(delay, func() { c.deliver(from, to, payload) })
+			c.testMember(from).host.Clock().After(delay, func() { c.deliver(from, to, payload) })
 		}
 		return delayed
 	}

@@ -5,12 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // join has the member join, and returns how often it says that it has.
-func (s *seat) join() *int {
+func (s *testMember) join() *int {
 	times := new(int)
 	s.member.env.Config().Name, s.member.env.Config().ClientURLs = "moved", []string{"http://elsewhere"}
 	s.member.ports.Joined = func() { *times++ }
@@ -19,7 +20,7 @@ func (s *seat) join() *int {
 
 func TestJoining_IsTriedUntilThereIsAQuorum(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	s := c.seat(1)
+	s := c.testMember(1)
 	s.cut = true
 	joined := s.join()
 	if c.run(20 * time.Second); *joined != 0 {
@@ -54,18 +55,18 @@ func TestJoining_ALearnerClaimsItsVoteUntilItHasIt(t *testing.T) {
 	learner.cut = false
 	c.until("it votes", func() bool { return slices.Contains(l.voters(), uint64(learner.id)) })
 	c.run(time.Second)
-	last := l.changed(statemachine.AddLearner, 9).Index
+	last := l.changed(logentry.AddLearner, 9).Index
 	if c.run(5 * time.Second); l.member.Status().Applied != last {
 		t.Error("it goes on asking")
 	}
 }
 
 func TestJoining_DoesNotWarnDuringASnapshotTransfer(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.ChunkBytes = 64
 	})
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	f.cut = true
 	l.outpace()
 	f.stall(time.Second)

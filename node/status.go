@@ -6,8 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/health"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/transfer"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/shadow"
+	"github.com/detcd/detcd/node/storage/transfer"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -15,7 +22,7 @@ import (
 type Status struct {
 	ID        port.MemberID
 	ClusterID uint64
-	Standing
+	core.RaftState
 	// ExpectsLeader reports that the leader has been unknown for less than an election timeout, so
 	// one is likely soon.
 	ExpectsLeader bool
@@ -27,20 +34,20 @@ type Status struct {
 	PendingProposals, PendingReads int
 	// Waiting lists the clients with the most queued or recently refused requests, in descending
 	// order, as of the last tick. It must not be modified.
-	Waiting []Waiting
+	Waiting []request.Waiting
 	// These count since Open. ProposalsFailed counts proposals that timed out, SlowReads ReadIndex
 	// requests unanswered for about half a second (Limits.ReadRetryTicks), ReadsFailed abandoned
 	// reads, and LateHeartbeats heartbeats sent more than two intervals after the previous ones.
 	ProposalsFailed, SlowReads, ReadsFailed, LateHeartbeats uint64
 	// Health is the member's verdict on itself.
-	Health Health
+	Health health.Verdict
 	// Stalled reports that a WAL write has not finished within an election timeout.
 	Stalled bool
 	// Unsynced counts the applied entries that are durable on a quorum, but not yet on this member.
 	Unsynced uint64
-	// Short reports that NOSPACE is needed: this member is low on memory, or low on disk space
+	// NeedsSpaceAlarm reports that NOSPACE is needed: this member is low on memory, or low on disk space
 	// while the quorum needs it.
-	Short bool
+	NeedsSpaceAlarm bool
 	// UnpinBelow is 0, or a compaction that older views delay at too high a cost. Their readers must
 	// then end.
 	UnpinBelow int64
@@ -50,10 +57,10 @@ type Status struct {
 	Installing bool
 	// Leases counts lease operations. LeasesHeld is the number of deadlines that this leader
 	// tracks.
-	Leases     LeaseCounts
+	Leases     lease.Counts
 	LeasesHeld int
-	// LeaseAnswers is the number of lease responses that this leader caches for retries.
-	LeaseAnswers int
+	// LeaseResponses is the number of lease responses that this leader caches for retries.
+	LeaseResponses int
 	// SnapshotIndex is the log index of the newest snapshot on the disk.
 	SnapshotIndex uint64
 	// NextSnapshot estimates the size of the next snapshot, in bytes. It excludes value files.
@@ -72,25 +79,25 @@ type Status struct {
 	// cluster id. It is 0 until the log is initialized, and if the cluster began before data format
 	// 13.
 	HistoryID uint64
-	// Foreign lists the peers that recently sent messages of another cluster history.
-	Foreign []port.MemberID
+	// ForeignPeers lists the peers that recently sent messages of another cluster history.
+	ForeignPeers []port.MemberID
 	// Corrupt reports that this member's state differs from its peers': an alarm names it, or it
 	// has halted with ErrDiffers.
 	Corrupt bool
-	// Points are the hashes of the latest compaction revisions, in order. They must not be
+	// CompactionHashes are the hashes of the latest compaction revisions, in order. They must not be
 	// modified.
-	Points []PointHash
-	// Unhashed is the latest compaction revision that is missing from Points because the store is
+	CompactionHashes []integrity.CompactionHash
+	// UnhashedRevision is the latest compaction revision that is missing from Points because the store is
 	// large, or 0.
-	Unhashed int64
+	UnhashedRevision int64
 	// Transfers are the snapshots that this leader is sending.
 	Transfers []transfer.Progress
-	// Lately is the revision of a few minutes ago.
-	Lately Lately
+	// RecentRevision is the revision of a few minutes ago.
+	RecentRevision RecentRevision
 	// Backup is the state of continuous backup.
-	Backup BackupStatus
+	Backup backup.Status
 	// Follow is this member's state as part of a shadow.
-	Follow FollowStatus
+	Follow shadow.Status
 	// RenewalAge is the time since this member saw a promotion's deadline restart.
 	RenewalAge time.Duration
 	// Format is the cluster's format version at the applied index.
@@ -107,23 +114,23 @@ func (m *Member) Status() Status {
 	return Status{
 		ID:               m.env.ID(),
 		ClusterID:        m.env.Config().ClusterID,
-		Standing:         Standing{Term: m.env.Term(), Leader: m.env.Leader(), Role: m.env.Role()},
+		RaftState:        core.RaftState{Term: m.env.Term(), Leader: m.env.Leader(), Role: m.env.Role()},
 		ExpectsLeader:    m.leaderWait.Expected(),
 		Learner:          m.isLearner(),
 		HistoryID:        uint64(m.history.ID()),
-		Foreign:          m.history.Foreign(),
+		ForeignPeers:     m.history.Foreign(),
 		Committed:        m.raft.BasicStatus().GetCommit(),
 		Applied:          applied,
 		PendingProposals: m.proposals.Pending() + m.changes.Pending() + m.appender.QueuedChanges(),
 		PendingReads:     m.reads.Pending(),
 		Waiting:          m.backlog.Clients(),
 		ProposalsFailed:  m.proposals.Failures(),
-		Corrupt:          m.machine.Corrupt(uint64(m.env.ID())) || errors.Is(m.env.Err(), ErrDiffers),
-		Points:           m.compactionHashes.Known(),
-		Unhashed:         m.compactionHashes.Unhashed(),
+		Corrupt:          m.machine.Corrupt(uint64(m.env.ID())) || errors.Is(m.env.Err(), integrity.ErrDiffers),
+		CompactionHashes: m.compactionHashes.Known(),
+		UnhashedRevision: m.compactionHashes.Unhashed(),
 		Transfers:        m.storage.Transfers().Sender().Progress(),
-		Lately:           m.revisions.oldest,
-		Backup:           m.shipper.Status(),
+		RecentRevision:   m.revisions.oldest,
+		Backup:           m.uploader.Status(),
 		Follow:           m.sourceReads.Status(),
 		RenewalAge:       m.renewalAge.age,
 		Format:           m.machine.Format(),
@@ -133,13 +140,13 @@ func (m *Member) Status() Status {
 		Health:           m.health.Verdict(),
 		Stalled:          m.log.Stalled(),
 		Unsynced:         applied - min(applied, m.log.SyncedIndex()),
-		Short:            m.spaceMonitor.NeedsAlarm(),
+		NeedsSpaceAlarm:  m.spaceMonitor.NeedsAlarm(),
 		UnpinBelow:       m.spaceMonitor.UnpinBelow(),
 		Backpressure:     m.storage.Lags(m.spaceMonitor.ReplayTarget()),
 		Installing:       m.storage.Transfers().Installing(),
 		Leases:           m.leaseLeader.Counts(),
 		LeasesHeld:       m.leaseLeader.Len(),
-		LeaseAnswers:     m.leaseLeader.CachedResponses(),
+		LeaseResponses:   m.leaseLeader.CachedResponses(),
 		SnapshotIndex:    m.log.Snapshot().Index,
 		NextSnapshot:     m.spaceMonitor.NextSnapshotBytes(),
 		SnapshotsFailed:  snapshotsFailed,
@@ -158,11 +165,11 @@ func (m *Member) RaftStatus() string { return m.raft.Status().String() }
 // ShownTerm is the term that clients are shown. After a promotion it lies above the source's.
 func (s *Status) ShownTerm() uint64 { return s.Term + s.Follow.TermOffset }
 
-// PointHash returns the recorded hash of a compaction revision.
-func (s *Status) PointHash(revision int64) (h PointHash, known bool) {
-	i, known := slices.BinarySearchFunc(s.Points, revision, func(h PointHash, r int64) int { return cmp.Compare(h.Revision, r) })
+// CompactionHash returns the recorded hash of a compaction revision.
+func (s *Status) CompactionHash(revision int64) (h integrity.CompactionHash, known bool) {
+	i, known := slices.BinarySearchFunc(s.CompactionHashes, revision, func(h integrity.CompactionHash, r int64) int { return cmp.Compare(h.Revision, r) })
 	if known {
-		h = s.Points[i]
+		h = s.CompactionHashes[i]
 	}
 	return h, known
 }

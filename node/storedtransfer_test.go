@@ -6,24 +6,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // withHistory returns a leader whose old versions are deltas, and an isolated follower that needs
 // a snapshot.
-func withHistory(t *testing.T) (c *cluster, l, f *seat) {
-	c = newCluster(t, 3, func(c *Config) {
+func withHistory(t *testing.T) (c *cluster, l, f *testMember) {
+	c = newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.ChunkBytes = 512
 		c.QuotaBytes = 1 << 20
 		c.Limits.ValuesFrom = 1000
 		c.Limits.ValueMemory = 20 << 10
 	})
-	l, f = c.elect(1), c.seat(3)
+	l, f = c.elect(1), c.testMember(3)
 	c.until("the format upgrade", func() bool { return l.member.machine.Format() == format.Newest })
 	f.cut = true
 	for key := range 30 {
@@ -39,7 +40,7 @@ func withHistory(t *testing.T) (c *cluster, l, f *seat) {
 	return c, l, f
 }
 
-func (s *seat) wantHistoryOf(l *seat) {
+func (s *testMember) wantHistoryOf(l *testMember) {
 	s.c.t.Helper()
 	want, _ := l.member.machine.Published().ScanHistoryHash()
 	if got, err := s.member.machine.Published().ScanHistoryHash(); err != nil || got != want {
@@ -64,7 +65,7 @@ func TestTransfers_ValuesTravelAsStored(t *testing.T) {
 }
 
 // stallTransfer isolates the follower in the middle of its snapshot. It counts later chunk bytes.
-func (s *seat) stallTransfer(l *seat) (bytes *int) {
+func (s *testMember) stallTransfer(l *testMember) (bytes *int) {
 	s.cut = false
 	s.c.until("the middle of the transfer", func() bool {
 		return l.member.storage.Transfers().Sender().Acknowledged(s.id) > 60
@@ -106,7 +107,7 @@ func TestTransfers_ContinueAfterAPause(t *testing.T) {
 }
 
 // writeAndCompact writes so many bytes, and compacts them.
-func (s *seat) writeAndCompact(bytes int) {
+func (s *testMember) writeAndCompact(bytes int) {
 	const valueBytes = 32 << 10
 	for range bytes / valueBytes {
 		s.apply(putValue("churn", string(make([]byte, valueBytes))))
@@ -136,12 +137,12 @@ func noiseOf(seed, size int) string {
 	return string(noise)
 }
 
-func needingSnapshot(t *testing.T) (c *cluster, l, f *seat) {
-	c = newCluster(t, 3, func(c *Config) {
+func needingSnapshot(t *testing.T) (c *cluster, l, f *testMember) {
+	c = newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.ChunkBytes = 512
 	})
-	l, f = c.elect(1).raised(), c.seat(3)
+	l, f = c.elect(1).raised(), c.testMember(3)
 	f.cut = true
 	for i := range 150 {
 		l.apply(putValue(fmt.Sprint("a", i), noiseOf(i, 900)))

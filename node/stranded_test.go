@@ -4,18 +4,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/identity"
-	"github.com/detcd/detcd/node/internal/lineage"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // strand lets member 3 bootstrap by the old rules, and the other two begin a history without it. It
 // returns member 3, stopped and upgraded.
-func strand(c *cluster, build format.Version) *seat {
-	s := c.seat(3)
+func strand(c *cluster, build format.Version) *testMember {
+	s := c.testMember(3)
 	s.known = build
 	s.open()
 	s.isAnswered(2, membership.ProbeResp{}) // by an older build, which is then upgraded
@@ -25,8 +24,8 @@ func strand(c *cluster, build format.Version) *seat {
 	c.run(5 * time.Second) // without pre-vote, its term rises
 	s.kill()
 	s.known = 0
-	c.seat(1).open()
-	c.seat(2).open()
+	c.testMember(1).open()
+	c.testMember(2).open()
 	c.elect(1).apply(put("before", 0))
 	return s
 }
@@ -52,7 +51,7 @@ func TestStranded_SaysHowToReplaceIt(t *testing.T) {
 func TestStranded_OpensWhatAnAdoptionHasWritten(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	s := strand(c, format.Shadows)
-	record := lineage.Record{Disk: 77}
+	record := identity.Record{Disk: 77}
 	restartWithRecord := func() {
 		s.turn(func() { s.member.log.SaveLineage(record, func() {}) })
 		c.run(tick)
@@ -69,13 +68,13 @@ func TestStranded_OpensWhatAnAdoptionHasWritten(t *testing.T) {
 		return false
 	}
 	for i := 0; i < 50 && !record.Final; i++ {
-		c.deliver(s.id, 1, membership.Probe{Life: 1, Disk: record.Disk}.Encode())
+		c.deliver(s.id, 1, membership.Probe{RunID: 1, Disk: record.Disk}.Encode())
 		c.run(tick)
 	}
 	restartWithRecord()
 	c.until("it has the data", func() bool { return s.holds("before") })
 	c.run(5 * time.Second) // it becomes a voter
-	c.seat(1).kill()
+	c.testMember(1).kill()
 	c.elect(3).apply(put("after", 0))
 }
 
@@ -84,18 +83,18 @@ func TestStranded_AMemberWithDataKeepsItsHistory(t *testing.T) {
 	s := c.elect(3)
 	s.apply(put("first", 0))
 	s.kill()
-	c.seat(1).wipe()
-	c.seat(2).wipe()
+	c.testMember(1).wipe()
+	c.testMember(2).wipe()
 	c.run(time.Second)
 	c.config.KnownFormat = 0
-	c.seat(1).open()
-	c.seat(2).open()
+	c.testMember(1).open()
+	c.testMember(2).open()
 	c.elect(1).apply(put("second", 0))
 	s.open()
 	c.run(10 * time.Second)
 	status := s.member.Status()
-	if s.failed != nil || status.HistoryID != 0 || len(status.Foreign) == 0 || s.holds("second") {
-		t.Errorf("history %x, foreign peers %v, error %v", status.HistoryID, status.Foreign, s.failed)
+	if s.failed != nil || status.HistoryID != 0 || len(status.ForeignPeers) == 0 || s.holds("second") {
+		t.Errorf("history %x, foreign peers %v, error %v", status.HistoryID, status.ForeignPeers, s.failed)
 	}
 	if s.timesLogged(strandedAdvice) > 0 {
 		t.Error("it advises to replace a member that has data")

@@ -1,15 +1,15 @@
 package node
 
 import (
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/health"
-	"github.com/detcd/detcd/node/internal/integrity"
-	"github.com/detcd/detcd/node/internal/lease"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/quota"
-	"github.com/detcd/detcd/node/internal/shadow"
-	"github.com/detcd/detcd/node/internal/shipper"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/health"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
+	"github.com/detcd/detcd/node/shadow"
 )
 
 // tasks are a member's background tasks, in the order in which they run.
@@ -70,7 +70,7 @@ func (m *Member) listTasks() tasks {
 		m.compactionHashes,
 		store.Compactions, // after offers: a pinned view keeps compacted data in memory
 		store.History,
-		m.shipper,
+		m.uploader,
 		m.shadow,
 		m.sourceReads,
 		store.Retention, // after transfers, which may drop followers that the WAL is kept for
@@ -117,6 +117,6 @@ var _ = [...]core.Applier{
 	(*membership.Startup)(nil),
 	(*membership.TokenKeys)(nil),
 	(*shadow.SourceReads)(nil),
-	(*shipper.Shipper)(nil),
+	(*backup.Uploader)(nil),
 	spaceTask{},
 }

@@ -8,16 +8,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // newRestored is a cluster with a restored key for tokens, at which its leader is about to look.
 // Each request has an entry of its own there. keys counts the keys that were made.
-func newRestored(t *testing.T, timeout time.Duration) (c *cluster, l *seat, keys *int) {
-	c = newCluster(t, 3, func(c *Config) {
+func newRestored(t *testing.T, timeout time.Duration) (c *cluster, l *testMember, keys *int) {
+	c = newCluster(t, 3, func(c *core.Config) {
 		c.MaxBatchRequests = 1
 		c.RequestTimeout = timeout
 		c.Limits.RunAheadBytes = 1 // so that a slow disk delays the leader's apply
@@ -27,20 +28,20 @@ func newRestored(t *testing.T, timeout time.Duration) (c *cluster, l *seat, keys
 	l.apply(&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: root}})
 	l.apply(&pb.InternalRaftRequest{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: root, Role: root}})
 	l.apply(&pb.InternalRaftRequest{AuthEnable: &pb.AuthEnableRequest{},
-		Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: RestoredKeyPrefix}})
+		Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: membership.RestoredKeyPrefix}})
 	c.run(time.Second)
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.member.ports.TokenKey = func() string { *keys++; return "new" }
 	}
 	return c, l, keys
 }
 
-func (s *seat) tokenKey() string { return string(s.member.machine.Published().TokenKey()) }
+func (s *testMember) tokenKey() string { return string(s.member.machine.Published().TokenKey()) }
 
 // Raft drops the first try, as the leader hands over to a member that does not answer.
 func TestTokenKeys_NobodyJoinsBeforeOneEntryHasReplacedTheKey(t *testing.T) {
 	c, l, keys := newRestored(t, 0)
-	f, away := c.seat(l.id%3+1), c.seat((l.id+1)%3+1)
+	f, away := c.testMember(l.id%3+1), c.testMember((l.id+1)%3+1)
 	newKey := l.member.ports.TokenKey
 	l.member.ports.TokenKey = nil
 	joined := f.join()
@@ -62,7 +63,7 @@ func TestTokenKeys_ALateOneDoesNotSwitchAuthenticationOn(t *testing.T) {
 	l := c.leader()
 	c.until("the key is replaced", func() bool { return l.tokenKey() == "new" })
 	off := &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}
-	statemachine.Itself.Sign(off)
+	statemachine.MemberCaller.Sign(off)
 	l.apply(off)
 	old.cut = false
 	c.run(10 * time.Second)
@@ -102,9 +103,9 @@ func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 				AuthEnable:   &pb.AuthEnableRequest{},
 				Authenticate: &pb.InternalAuthenticateRequest{SimpleToken: "first"},
 			}
-			statemachine.Itself.Sign(off)
-			statemachine.Itself.Sign(on)
-			l.member.proposals.ProposePairInTerm(off, on, func(Applied, error) {})
+			statemachine.MemberCaller.Sign(off)
+			statemachine.MemberCaller.Sign(on)
+			l.member.proposals.ProposePairInTerm(off, on, func(core.Applied, error) {})
 		}
 		l.proposeStaleKey()
 		c.run(time.Second)
@@ -115,7 +116,7 @@ func TestTokenKeys_ARefusalEndsTheMemberUnlessTheKeyWasReplaced(t *testing.T) {
 }
 
 // proposeStaleKey makes the leader propose a new key with an outdated auth revision, once.
-func (s *seat) proposeStaleKey() {
+func (s *testMember) proposeStaleKey() {
 	m := s.member
 	stale := &staleProposer{Proposer: m.proposals}
 	*m.tokenKeys = *membership.NewTokenKeys(&m.env.Env, &m.layers.membership, m.log, stale)
@@ -127,10 +128,10 @@ type staleProposer struct {
 	used bool
 }
 
-func (p *staleProposer) ProposePairInTerm(off, on *pb.InternalRaftRequest, done func(Applied, error)) {
+func (p *staleProposer) ProposePairInTerm(off, on *pb.InternalRaftRequest, done func(core.Applied, error)) {
 	if !p.used {
 		p.used = true
-		statemachine.Caller{User: statemachine.RootName}.Sign(off)
+		logentry.Caller{User: statemachine.RootName}.Sign(off)
 	}
 	p.Proposer.ProposePairInTerm(off, on, done)
 }

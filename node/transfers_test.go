@@ -12,15 +12,16 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/internal/wire"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/transfer"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage/transfer"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // outpace writes so much that a member that is cut off will want a snapshot.
-func (s *seat) outpace() {
+func (s *testMember) outpace() {
 	s.c.t.Helper()
 	s.fill(200)
 	s.c.run(transfer.GiveUpTicks * tick)
@@ -31,14 +32,14 @@ func (s *seat) outpace() {
 func TestTransfers_AnOlderBuildIsSentAPlainStream(t *testing.T) {
 	for _, known := range []format.Version{format.MemberDir, format.Newest} {
 		c := newSeats(t, 3, keepLittle)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			s.known = format.Newest
 		}
-		c.seat(2).known = known
-		for _, s := range c.seats {
+		c.testMember(2).known = known
+		for _, s := range c.members {
 			s.open()
 		}
-		l, f := c.elect(1), c.seat(3)
+		l, f := c.elect(1), c.testMember(3)
 		c.until("the version is raised", func() bool { return l.member.machine.Format() == known })
 		f.cut = true
 		l.outpace()
@@ -68,7 +69,7 @@ func TestTransfers_AnOlderBuildIsSentAPlainStream(t *testing.T) {
 // gets one when there is hope.
 func TestTransfers_AfterAReadThatFailed(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	f.cut = true
 	l.outpace()
 	unreadable := io.NopCloser(iotest.ErrReader(errors.New("a disk of glass")))
@@ -89,11 +90,11 @@ func TestTransfers_AfterAReadThatFailed(t *testing.T) {
 
 // A state that is received has its large values in files at once, like one that a start reads.
 func TestTransfers_LargeValuesOfAReceivedStateLeaveTheMemory(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.Limits.ValuesFrom, c.Limits.ValueMemory = 50, 300
 	})
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	c.until("the version is raised", func() bool { return l.member.machine.Format() == format.Newest })
 	f.cut = true
 	for i := range 10 {
@@ -115,15 +116,15 @@ func TestTransfers_LargeValuesOfAReceivedStateLeaveTheMemory(t *testing.T) {
 // A state that was replaced by a received one may still be read, as by a backup. The files with its values
 // stay until then.
 func TestTransfers_AReplacedStateKeepsItsValues(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 50, 1, 300
 	})
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	c.until("the version is raised", func() bool { return l.member.machine.Format() == format.Newest })
 	value := strings.Repeat("x", 200)
 	l.apply(putValue("kept", value))
-	at := statemachine.Revision{Main: l.member.machine.Revision()}
+	at := store.Revision{Main: l.member.machine.Revision()}
 	c.until("the follower has it in a file", func() bool {
 		return f.member.machine.Revision() == at.Main && f.member.machine.ValuesInMemory() == 0
 	})

@@ -1,5 +1,9 @@
 package node
 
+import (
+	"github.com/detcd/detcd/node/core"
+)
+
 // endOfTurn lists the steps that end a turn, each with the reason for its position. An
 // uninitialized member runs Bootstrap.EndTurn instead.
 var endOfTurn = []func(*Member){
@@ -118,7 +122,7 @@ func (m *Member) tickRaft() {
 
 // campaignAlone starts a sole voter's election without waiting for the timeout.
 func (m *Member) campaignAlone() {
-	if m.env.Leader() != 0 || m.env.Role() != Follower || !m.env.SoleVoter() || m.env.Stopping() {
+	if m.env.Leader() != 0 || m.env.Role() != core.Follower || !m.env.SoleVoter() || m.env.Stopping() {
 		return
 	}
 	m.raft.StartElection(m.env.Logger())

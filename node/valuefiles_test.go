@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/internal/storage"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // outsiders is a cluster of three whose values leave the memory at once, a few to a file.
@@ -22,14 +23,14 @@ func outsiders(t *testing.T) *cluster {
 	return newCluster(t, 3, outsiding)
 }
 
-func outsiding(c *Config) {
+func outsiding(c *core.Config) {
 	c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 100, 1, 4000
 	c.SnapshotEntries, c.RetainBytes, c.ScrubInterval = 20, 1, time.Hour
 }
 
 // spoil damages all values that a member needs in a file, and says how many there are.
-func (s *seat) spoil(number uint32) int {
-	pieces := s.member.machine.Published().Pieces(number)
+func (s *testMember) spoil(number uint32) int {
+	pieces := s.member.machine.Published().Extents(number)
 	for _, p := range pieces {
 		s.disk.Content(values.Name(number))[p.Offset+int64(p.Bytes)-1] ^= 16
 	}
@@ -40,7 +41,7 @@ func (s *seat) spoil(number uint32) int {
 // another one, and is rid of the file.
 func TestValueFiles_DamageIsMetWhileValuesMove(t *testing.T) {
 	c := outsiders(t)
-	l, s := c.leader(), c.seat(1)
+	l, s := c.leader(), c.testMember(1)
 	value := func(i int) string { return strings.Repeat(fmt.Sprint("value ", i, " "), 100) }
 	l.apply(putValue("kept", value(-1)))
 	for i := range 100 {
@@ -53,11 +54,11 @@ func TestValueFiles_DamageIsMetWhileValuesMove(t *testing.T) {
 	}
 	l.apply(compact(s.member.machine.Revision(), false))
 	c.until("the damage is found", func() bool { return s.failed != nil || slices.Contains(s.damaged, first) })
-	c.until("the value is there again", func() bool { return s.failed != nil || slices.Contains(s.mended, first) })
+	c.until("the value is there again", func() bool { return s.failed != nil || slices.Contains(s.repaired, first) })
 	if s.failed != nil {
 		t.Fatalf("the member ends: %v", s.failed)
 	}
-	kv, err := s.member.machine.Published().ValueAt([]byte("kept"), statemachine.Revision{Main: 2})
+	kv, err := s.member.machine.Published().ValueAt([]byte("kept"), store.Revision{Main: 2})
 	if err != nil || !strings.Contains(string(kv), value(-1)) {
 		t.Errorf("the value is %q, error %v", kv, err)
 	}
@@ -69,9 +70,9 @@ func TestValueFiles_DamageIsMetWhileValuesMove(t *testing.T) {
 
 // A value that came from another member must outlive a restart: the snapshot that named the damaged
 // place is replaced.
-func TestMending_IsDurable(t *testing.T) {
+func TestValueRepair_IsDurable(t *testing.T) {
 	c := outsiders(t)
-	l, s := c.leader(), c.seat(1)
+	l, s := c.leader(), c.testMember(1)
 	for i := range 60 {
 		l.apply(putValue(fmt.Sprint("k", i), strings.Repeat(fmt.Sprint("value ", i, " "), 100)))
 	}
@@ -80,9 +81,9 @@ func TestMending_IsDurable(t *testing.T) {
 	})
 	damaged := s.spoil(1)
 	s.member.machine.Published().CheckValues(0, 1<<30)
-	c.until("all values are there again", func() bool { return len(s.mended) == damaged })
+	c.until("all values are there again", func() bool { return len(s.repaired) == damaged })
 	c.run(5 * time.Second)
-	for _, o := range c.seats {
+	for _, o := range c.members {
 		o.cut = true // nobody can help out
 	}
 	s.reopened()
@@ -96,12 +97,12 @@ func TestMending_IsDurable(t *testing.T) {
 
 // A leader whose disk has lost many values is soon able to send its state: it learns of them together, and
 // does not wait when all are there again.
-func TestMending_OfAStateThatAFollowerLacks(t *testing.T) {
-	c := newCluster(t, 3, func(c *Config) {
+func TestValueRepair_OfAStateThatAFollowerLacks(t *testing.T) {
+	c := newCluster(t, 3, func(c *core.Config) {
 		keepLittle(c)
 		c.Limits.ValuesFrom, c.Limits.ValueMemory, c.Limits.ValueFileBytes = 100, 1, 4000
 	})
-	l, f := c.elect(1), c.seat(3)
+	l, f := c.elect(1), c.testMember(3)
 	for i := range 15 {
 		l.apply(putValue(fmt.Sprint("k", i), strings.Repeat(fmt.Sprint("value ", i, " "), 100)))
 	}
@@ -116,15 +117,15 @@ func TestMending_OfAStateThatAFollowerLacks(t *testing.T) {
 	sent := c.countSnapshots()
 	f.cut = false
 	if c.run(3 * time.Second); *sent == 0 || damaged < 10 || !level(l, f)() {
-		t.Errorf("%d values were damaged, %d are mended, and the follower is not level", damaged, len(l.mended))
+		t.Errorf("%d values were damaged, %d are repaired, and the follower is not level", damaged, len(l.repaired))
 	}
 }
 
 // Nobody could help, as all others were away. Who reads the value again need not wait until others are asked
 // of old habit.
-func TestMending_AsksThoseWhoAreBack(t *testing.T) {
+func TestValueRepair_AsksThoseWhoAreBack(t *testing.T) {
 	c := outsiders(t)
-	l, s := c.leader(), c.seat(1)
+	l, s := c.leader(), c.testMember(1)
 	l.apply(putValue("k", strings.Repeat("value ", 100)))
 	c.until("the value has left the memory", func() bool {
 		return s.member.machine.Revision() == 2 && s.member.machine.ValuesInMemory() == 0
@@ -132,7 +133,7 @@ func TestMending_AsksThoseWhoAreBack(t *testing.T) {
 	if s.spoil(1) != 1 {
 		t.Fatal("there is no such value in the first file")
 	}
-	for _, o := range c.seats {
+	for _, o := range c.members {
 		o.cut = true
 	}
 	read := func() { s.member.machine.Published().CheckValues(0, 1<<30) }
@@ -142,14 +143,14 @@ func TestMending_AsksThoseWhoAreBack(t *testing.T) {
 		return damaged == 1 && lost == 1
 	})
 	c.run(time.Second)
-	for _, o := range c.seats {
+	for _, o := range c.members {
 		o.cut = false
 	}
 	for range 3 {
 		read()
 		c.run(6 * time.Second)
 	}
-	if len(s.mended) != 1 {
+	if len(s.repaired) != 1 {
 		t.Error("the value is still damaged")
 	}
 }
@@ -195,7 +196,7 @@ func TestValueFiles_AFailedSyncEndsTheMember(t *testing.T) {
 func TestOpen_ARefusalLeavesNoFilesOfValues(t *testing.T) {
 	c := outsiders(t)
 	c.config.Limits.ValueMemory, c.config.Limits.SnapshotBlockBytes = 1<<20, 1000 // so that the snapshot has the values, and not all in one block
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		s.reopened()
 	}
 	l := c.leader()
@@ -221,7 +222,7 @@ func TestOpen_ARefusalLeavesNoFilesOfValues(t *testing.T) {
 // What a start has applied of the log leaves the memory at once, and then the process gives back what it
 // does not use.
 func TestValueFiles_AStartLeavesNothingInMemory(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) { c.Limits.ValuesFrom, c.Limits.ValueMemory = 100, 1<<20 })
+	c := newCluster(t, 1, func(c *core.Config) { c.Limits.ValuesFrom, c.Limits.ValueMemory = 100, 1<<20 })
 	s := c.leader()
 	c.until("the cluster knows files of values", func() bool { return s.member.machine.Format() >= format.ValueFiles })
 	for i := range 50 {
@@ -242,7 +243,7 @@ func TestValueFiles_AStartLeavesNothingInMemory(t *testing.T) {
 // A few keys are updated all the time, so that there are always differences to store. Sizes are a
 // 256th of production's.
 func TestValueFiles_GoUnderSteadyUpdates(t *testing.T) {
-	c := newCluster(t, 1, func(c *Config) {
+	c := newCluster(t, 1, func(c *core.Config) {
 		c.SnapshotBytes, c.Limits.ValueFileBytes, c.Limits.ValueMemory = 256<<10, 256<<10, 64<<10
 	})
 	l, most := c.leader().raised(), 0

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // A member that is alone and leads answers reads at once. One whose disk has failed does not: what comes after it may be acknowledged by whoever takes its place.
@@ -28,7 +30,7 @@ func TestViews_OneOfThreeAsksTheOthers(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.leader()
 	l.apply(put("a", 0))
-	for _, s := range c.seats {
+	for _, s := range c.members {
 		if _, ok := s.member.TryLinearize(); ok {
 			t.Errorf("member %d of three answers a read without asking", s.id)
 		}
@@ -40,11 +42,11 @@ func TestViews_OneOfThreeAsksTheOthers(t *testing.T) {
 func TestViews_WithALearnerASoleVoterAsks(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	l := c.leader()
-	add := statemachine.MemberChange{Kind: statemachine.AddLearner, LearnersMax: 1,
-		Member: statemachine.MemberInfo{ID: 2, PeerURLs: []string{"http://b:2380"}}}
+	add := logentry.MemberChange{Kind: logentry.AddLearner, LearnersMax: 1,
+		Member: logentry.MemberInfo{ID: 2, PeerURLs: []string{"http://b:2380"}}}
 	added := false
 	l.turn(func() {
-		l.member.ChangeMembers(Change{MemberChange: add}, func(_ Applied, err error) { added = err == nil })
+		l.member.ChangeMembers(membership.Change{MemberChange: add}, func(_ core.Applied, err error) { added = err == nil })
 	})
 	c.until("there is a learner", func() bool { return added })
 	if _, ok := l.member.TryLinearize(); ok {

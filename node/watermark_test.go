@@ -7,13 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // refuse tries to open the member with its disk as it is, and returns the error. The disk must be left alone.
-func (s *seat) refuse() error {
+func (s *testMember) refuse() error {
 	s.c.t.Helper()
 	s.disk.Ops = 0
 	err := s.tryOpen()
@@ -27,7 +29,7 @@ func (s *seat) refuse() error {
 }
 
 // dropLog removes all segments from the member's disk.
-func (s *seat) dropLog() {
+func (s *testMember) dropLog() {
 	for _, name := range s.names("wal-") {
 		if err := s.disk.Remove(name); err != nil {
 			s.c.t.Fatal(err)
@@ -35,7 +37,7 @@ func (s *seat) dropLog() {
 	}
 }
 
-func (s *seat) names(prefix string) (found []string) {
+func (s *testMember) names(prefix string) (found []string) {
 	names, err := s.disk.List()
 	if err != nil {
 		s.c.t.Fatal(err)
@@ -49,7 +51,7 @@ func (s *seat) names(prefix string) (found []string) {
 }
 
 // lone is a one-member cluster with a few keys that then does nothing for a while.
-func lone(t *testing.T, change func(*Config)) *seat {
+func lone(t *testing.T, change func(*core.Config)) *testMember {
 	t.Helper()
 	c := newCluster(t, 1, change)
 	l := c.elect(1)
@@ -61,20 +63,20 @@ func lone(t *testing.T, change func(*Config)) *seat {
 }
 
 func TestOpen_RefusesToBeginAnewWhereAMemberHasLived(t *testing.T) {
-	s := lone(t, func(c *Config) { c.SnapshotEntries = 5 })
+	s := lone(t, func(c *core.Config) { c.SnapshotEntries = 5 })
 	s.kill()
 	s.dropLog()
 	snapshots := s.names("snap-")
 	if len(snapshots) == 0 {
 		t.Fatal("there is no snapshot")
 	}
-	if err := s.refuse(); !errors.Is(err, ErrLogMissing) || !strings.Contains(err.Error(), "entry ") {
+	if err := s.refuse(); !errors.Is(err, raftlog.ErrLogMissing) || !strings.Contains(err.Error(), "entry ") {
 		t.Errorf("with a reach: %v", err)
 	}
-	if err := s.disk.Remove(wal.ReachName); err != nil {
+	if err := s.disk.Remove(wal.WatermarkName); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.refuse(); !errors.Is(err, ErrLogMissing) || !strings.Contains(err.Error(), snapshots[0]) {
+	if err := s.refuse(); !errors.Is(err, raftlog.ErrLogMissing) || !strings.Contains(err.Error(), snapshots[0]) {
 		t.Errorf("with a snapshot: %v", err)
 	}
 	for _, name := range snapshots {
@@ -82,22 +84,22 @@ func TestOpen_RefusesToBeginAnewWhereAMemberHasLived(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s.c.config.Lived = true
-	if err := s.refuse(); !errors.Is(err, ErrLogMissing) {
+	s.c.config.HasRun = true
+	if err := s.refuse(); !errors.Is(err, raftlog.ErrLogMissing) {
 		t.Errorf("known to have lived: %v", err)
 	}
-	s.c.config.Lived = false
+	s.c.config.HasRun = false
 	s.open()
 	s.c.elect(1)
 }
 
 // A member that died before anything was written still founds its cluster, wherever in its first start that was.
-func TestOpen_FoundsAClusterAfterACrashInTheFirstStart(t *testing.T) {
+func TestOpen_BootstrapsAClusterAfterACrashInTheFirstStart(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for crashAt := 1; ; crashAt++ {
 		for sample := range uint64(12) {
 			c := newSeats(t, 1, nil)
-			s := c.seat(1)
+			s := c.testMember(1)
 			if !s.disk.CrashAt(crashAt, sample, func() { s.open() }) {
 				if crashAt < 10 {
 					t.Fatalf("only %d operations", crashAt)
@@ -122,7 +124,7 @@ func TestMember_AtRestIsProtected(t *testing.T) {
 			l.apply(put(fmt.Sprint("k", i), 0))
 		}
 		c.run(2 * time.Second)
-		for _, s := range c.seats {
+		for _, s := range c.members {
 			if commit := s.member.CommitIndex(); s.member.log.DurableHardState().GetCommit() != commit {
 				t.Errorf("%d members: at rest, member %d has yet to write commit %d", members, s.id, commit)
 			}
@@ -156,7 +158,7 @@ func TestMember_AtRestIsProtected(t *testing.T) {
 }
 
 // While it is written to, what a loss of power leaves of the reach is about a second old at most.
-func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
+func TestMember_SyncsTheWatermarkUnderLoad(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	l := c.elect(1)
 	var writes []uint64 // the log's batches, at each tenth of a second
@@ -166,7 +168,7 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 		}
 		writes = append(writes, l.member.log.Watermark().Batch)
 	}
-	synced, err := wal.ReadReach(l.disk.Durable())
+	synced, err := wal.ReadWatermark(l.disk.Durable())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +182,7 @@ func TestMember_SyncsTheReachUnderLoad(t *testing.T) {
 
 // What the log does not point at is removed only when the log is there and fits.
 func TestOpen_SweepsNothingBeforeTheLogFits(t *testing.T) {
-	s := lone(t, func(c *Config) { c.SnapshotEntries = 5 })
+	s := lone(t, func(c *core.Config) { c.SnapshotEntries = 5 })
 	s.kill()
 	s.disk.Put(snapshot.Name(1, 1), []byte("an older one"))
 	s.disk.Put("snap-0000000000000063-0000000000000001.snap.tmp", []byte("half a one"))

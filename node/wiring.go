@@ -7,22 +7,23 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/health"
-	"github.com/detcd/detcd/node/internal/integrity"
-	"github.com/detcd/detcd/node/internal/lease"
-	"github.com/detcd/detcd/node/internal/membership"
-	"github.com/detcd/detcd/node/internal/peer"
-	"github.com/detcd/detcd/node/internal/quota"
-	"github.com/detcd/detcd/node/internal/raftlog"
-	"github.com/detcd/detcd/node/internal/request"
-	"github.com/detcd/detcd/node/internal/shadow"
-	"github.com/detcd/detcd/node/internal/shipper"
-	"github.com/detcd/detcd/node/internal/state"
-	"github.com/detcd/detcd/node/internal/storage"
+	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/health"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/node/peer"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/shadow"
+	"github.com/detcd/detcd/node/state"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // layerPorts are the subsets of Ports that the layers get.
@@ -35,7 +36,7 @@ type layerPorts struct {
 	membership membership.Ports
 	lease      lease.Ports
 	quota      quota.Ports
-	shipper    shipper.Ports
+	backup     backup.Ports
 	shadow     shadow.Ports
 }
 
@@ -47,12 +48,12 @@ func (m *Member) splitPorts() {
 	p.HistoryLane = &m.catchUpLane
 	m.layers = layerPorts{
 		log: raftlog.Ports{
-			WALDisk:      p.WALDisk,
-			SnapshotDisk: p.SnapshotDisk,
-			WALLane:      p.WALLane,
-			ReachLane:    p.ReachLane,
-			HistoryLane:  p.HistoryLane,
-			Observer:     p.Observer,
+			WALDisk:       p.WALDisk,
+			SnapshotDisk:  p.SnapshotDisk,
+			WALLane:       p.WALLane,
+			WatermarkLane: p.WatermarkLane,
+			HistoryLane:   p.HistoryLane,
+			Observer:      p.Observer,
 		},
 		request: request.Ports{
 			Network:   p.Network,
@@ -62,18 +63,18 @@ func (m *Member) splitPorts() {
 		},
 		peer: peer.Ports{Network: p.Network},
 		storage: storage.Ports{
-			Network:        p.Network,
-			Observer:       p.Observer,
-			SnapshotDisk:   p.SnapshotDisk,
-			SnapshotLane:   p.SnapshotLane,
-			ReachLane:      p.ReachLane,
-			HistoryLane:    p.HistoryLane,
-			Calendar:       p.Calendar,
-			RaiseDirFormat: p.RaiseDirFormat,
-			FreeMemory:     p.FreeMemory,
-			Compacted:      p.Compacted,
-			BothFit:        p.BothFit,
-			Budget:         p.Budget,
+			Network:             p.Network,
+			Observer:            p.Observer,
+			SnapshotDisk:        p.SnapshotDisk,
+			SnapshotLane:        p.SnapshotLane,
+			WatermarkLane:       p.WatermarkLane,
+			HistoryLane:         p.HistoryLane,
+			Calendar:            p.Calendar,
+			RaiseDirFormat:      p.RaiseDirFormat,
+			FreeMemory:          p.FreeMemory,
+			Compacted:           p.Compacted,
+			CheckSnapshotMemory: p.CheckSnapshotMemory,
+			Budget:              p.Budget,
 		},
 		integrity: integrity.Ports{
 			Network:      p.Network,
@@ -88,16 +89,16 @@ func (m *Member) splitPorts() {
 			Serves:   p.Serves,
 			TokenKey: p.TokenKey,
 		},
-		lease:   lease.Ports{Network: p.Network},
-		quota:   quota.Ports{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
-		shipper: shipper.Ports{Backup: p.Backup, Calendar: p.Calendar},
-		shadow:  shadow.Ports{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
+		lease:  lease.Ports{Network: p.Network},
+		quota:  quota.Ports{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
+		backup: backup.Ports{Backup: p.Backup, Calendar: p.Calendar},
+		shadow: shadow.Ports{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
 	}
 }
 
 // newMember builds the layers, lowest first. A hook into a layer that is built later is a closure,
 // so that it finds that layer when it is called.
-func newMember(config Config, ports Ports) *Member {
+func newMember(config core.Config, ports Ports) *Member {
 	m := &Member{ports: ports}
 	m.env = core.NewOwner(config, ports.Clock, ports.Logger, ports.Follow != nil, m.stopServing)
 	env := &m.env.Env
@@ -119,7 +120,7 @@ func newMember(config Config, ports Ports) *Member {
 	m.wireServices(env)
 	m.wireHealth(env)
 	m.shutdown = shutdown{env: env, owner: m.env, log: m.log, transferLeadership: m.raft.TransferLeadership,
-		successor: m.handover.Successor, shutDown: m.shutDown, flushBackup: m.shipper.Flush}
+		successor: m.handover.Successor, shutDown: m.shutDown, flushBackup: m.uploader.Flush}
 	m.revisions = revisionSampler{env: env}
 	m.tasks = m.listTasks()
 	m.appliers = m.tasks.appliers()
@@ -145,7 +146,7 @@ func (m *Member) wireRequests(env *core.Env) {
 		CannotApply: func(retries bool) error {
 			switch h := m.health.Verdict(); {
 			case h.Cause == DiskFull:
-				return ErrElsewhere
+				return core.ErrNotProposable
 			case retries && h.Cause == WALStalled && h.Wait != 0:
 				return rpctypes.ErrGRPCTimeout
 			}
@@ -200,12 +201,12 @@ func (m *Member) wireStorage(env *core.Env) {
 		StepPeer:     m.inbox.Step,
 		HandleReady:  m.handleReadyWithin,
 		PeerFormat:   m.formats.NewestOf,
-		BackedUp:     func() uint64 { return m.shipper.NeedsAfter() },
+		BackedUp:     func() uint64 { return m.uploader.NeedsAfter() },
 		LowOnSpace:   m.lowOnSpace,
 		MustUnpin:    m.mustUnpin,
 		DiskFull:     func() bool { return m.spaceMonitor.DiskFull() },
 		LowOnMemory:  func() bool { return m.space.LowOnMemory() },
-		ValueDamaged: func(v *statemachine.ValueError) { m.valueRepair.ReportDamage(v) },
+		ValueDamaged: func(v *store.ValueError) { m.valueRepair.ReportDamage(v) },
 	}
 	m.storage = storage.New(env, &m.layers.storage, hooks, &m.raft, m.log, m.views, &m.machine)
 
@@ -252,9 +253,9 @@ func (m *Member) wireServices(env *core.Env) {
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
-	hooks := shipper.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin,
+	hooks := backup.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin,
 		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published}
-	m.shipper = shipper.New(env, &m.layers.shipper, hooks, m.log, m.views, m.proposals)
+	m.uploader = backup.New(env, &m.layers.backup, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)
 	m.renewalAge.env = env

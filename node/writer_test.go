@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Member 1 is replaced by 4. One acknowledgement of member 2 is lost, so that the leader asks again
@@ -15,7 +15,7 @@ import (
 // would start two configurations behind, and form a majority with 1.
 func TestWriter_ARestartWithinAnExchangeLosesNoPut(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	leader, two := c.elect(3), c.seat(2)
+	leader, two := c.elect(3), c.testMember(2)
 	leader.addLearner()
 
 	lost := false
@@ -24,7 +24,7 @@ func TestWriter_ARestartWithinAnExchangeLosesNoPut(t *testing.T) {
 		lost = lost || lose
 		return lose
 	}
-	promotion := leader.changed(statemachine.Promote, 4).Index
+	promotion := leader.changed(logentry.Promote, 4).Index
 	c.run(time.Second)
 
 	// The network splits into {1, 2} and {3, 4} just as 2 has acknowledged the removal.
@@ -34,14 +34,14 @@ func TestWriter_ARestartWithinAnExchangeLosesNoPut(t *testing.T) {
 		split = split || from == 2 && isRaft(p, raftpb.MsgAppResp) && raftIn(p).GetIndex() > promotion
 		return lose
 	}
-	leader.changed(statemachine.Remove, 1)
+	leader.changed(logentry.Remove, 1)
 	two.kill()
 	two.open()
 	leader.apply(put("acknowledged", 0))
 	c.run(10 * time.Second)
 	c.lose = nil
 	c.run(10 * time.Second)
-	for _, s := range c.seats[1:] {
+	for _, s := range c.members[1:] {
 		if !s.holds("acknowledged") {
 			t.Errorf("member %d lacks a put that was acknowledged", s.id)
 		}
@@ -51,7 +51,7 @@ func TestWriter_ARestartWithinAnExchangeLosesNoPut(t *testing.T) {
 // Member 5 learns a term from a heartbeat, refuses a pre-vote, and then acknowledges entries.
 func TestWriter_ATermFromAHeartbeatIsKept(t *testing.T) {
 	c := newCluster(t, 5, nil)
-	one, four, five := c.elect(1), c.seat(4), c.seat(5)
+	one, four, five := c.elect(1), c.testMember(4), c.testMember(5)
 	c.run(3 * time.Second)
 	four.cut = true
 	appends, acknowledged := false, uint64(0)
@@ -83,7 +83,7 @@ func TestWriter_ATermFromAHeartbeatIsKept(t *testing.T) {
 func TestWriter_TheCommitIndexReachesASlowDisk(t *testing.T) {
 	for stall := time.Duration(0); stall < tick; stall += 2 * time.Millisecond {
 		c := newCluster(t, 3, nil)
-		leader, two := c.elect(3), c.seat(2)
+		leader, two := c.elect(3), c.testMember(2)
 		c.run(time.Second)
 		two.stall(stall)
 		index := leader.apply(put("a", 0)).Index

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// A call that no client makes is held to no promise. Seeds are run until each call was made:
+// A call that no client makes is not checked. Seeds are run until each call was made:
 // those with users, as these have all other clients, too.
 func TestSimulate_ClientsMakeEveryCall(t *testing.T) {
 	suite.Long(t, suite.Deterministic)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
@@ -18,9 +18,9 @@ func TestBoot_RefusesADamagedLog(t *testing.T) {
 	defer func(reader io.Reader) { rand.Reader = reader }(rand.Reader)
 	for seed := uint64(1); seed <= 5; seed++ {
 		r := &run{Run: scenario.New(setup.Draw(seed, fault.Rates()), nil, false)}
-		fault.StartFounders(r.Faults)
+		fault.StartInitialMembers(r.Faults)
 		scenario.Recover(r.Run, "after the bootstrap")
-		r.Advance(r.World.Now()+fault.RestAfter(r.Cluster), nil)
+		r.Advance(r.World.Now()+fault.IdleAfter(r.Cluster), nil)
 		if r.Failure != nil {
 			t.Fatalf("seed %d: %+v", seed, r.Failure)
 		}
@@ -37,7 +37,7 @@ func TestBoot_RefusesADamagedLog(t *testing.T) {
 			t.Fatalf("seed %d: %s is too short", seed, files[0])
 		}
 		s.Start(false)
-		if r.Failure == nil || r.Failure.Promise != "recoverability" || !strings.Contains(r.Failure.Story, files[0]) {
+		if r.Failure == nil || r.Failure.Invariant != "recoverability" || !strings.Contains(r.Failure.Message, files[0]) {
 			t.Errorf("seed %d: a member started from a damaged log, or did not say where it is damaged: %+v", seed, r.Failure)
 		}
 	}

@@ -21,12 +21,12 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 	if r.Plan != nil {
 		subject = "the plan"
 	}
-	fmt.Fprintf(&b, "%s violated the invariant: %s\n%s\n", subject, r.Failure.Promise, r.Failure)
+	fmt.Fprintf(&b, "%s violated the invariant: %s\n%s\n", subject, r.Failure.Invariant, r.Failure)
 	if rerun.Fingerprint != r.Fingerprint {
 		fmt.Fprintf(&b, "The run is not deterministic: a rerun has the fingerprint %016x, not %016x.\n", rerun.Fingerprint, r.Fingerprint)
 	}
 	b.WriteString(rerun.Story)
-	if r.Picture != nil {
+	if r.Visualize != nil {
 		path, err := writeVisualization(r, create)
 		if err != nil {
 			fmt.Fprintf(&b, "the history can't be drawn: %v\n", err)
@@ -89,12 +89,12 @@ func writeVisualization(r Result, create func(name string) (string, io.WriteClos
 			return c
 		}
 		return '-'
-	}, strings.ToLower(r.Failure.Promise))
+	}, strings.ToLower(r.Failure.Invariant))
 	path, file, err := create(fmt.Sprintf("detcd-seed-%d-%s.html", r.Seed, strings.Trim(invariant, "-")))
 	if err != nil {
 		return "", err
 	}
-	return path, errors.Join(r.Picture(file), file.Close())
+	return path, errors.Join(r.Visualize(file), file.Close())
 }
 
 var _ fmt.Stringer = (*cluster.Failure)(nil)

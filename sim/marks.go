@@ -9,7 +9,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // Marks counts the runs that reached each coverage point (see package mark).

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // A mark that seeds need not reach has a test, a script or a plan that fails without it.
 func TestMarks_EachStagedOneIsExpected(t *testing.T) {
 	outside := readAll(t, "testdata/*.txt", "testdata/plans/*", "../*/*_test.go",
-		"../node/*/*_test.go", "../netio/server/*_test.go")
+		"../node/*/*_test.go", "../node/*/*/*_test.go", "../netio/server/*_test.go")
 	for _, m := range mark.All() {
 		file, line := m.Where()
 		if !m.Staged || strings.Contains(outside, `mark.Named("`+m.Name+`").Expect(`) ||

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // quotedRun matches a command, its flags, and the block of output that follows it.

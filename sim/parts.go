@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/detcd/detcd/sim/actor"
+	"github.com/detcd/detcd/sim/check/liveness"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/liveness"
-	"github.com/detcd/detcd/sim/internal/rehearsal"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
+	"github.com/detcd/detcd/sim/scenario/migration"
+	"github.com/detcd/detcd/sim/scenario/rehearsal"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/sim/shadow"
 )
 
 // Part is an optional element of a run: a kind of actor, a scenario or a check. Members, the
@@ -34,23 +34,23 @@ type PartKind int
 
 // The kinds of parts.
 const (
-	Asks    PartKind = iota // sends requests that the plan does not list
-	Strikes                 // injects one fault
-	Looks                   // only waits or observes
+	RequestPart PartKind = iota // sends requests that the plan does not list
+	FaultPart                   // injects one fault
+	CheckPart                   // only waits or observes
 )
 
 // bootstrapFaults affect a cluster as it bootstraps.
 var bootstrapFaults = []Part{
-	{Name: "two builds", Kind: Strikes, do: func(r *run) { fault.PickMixed(r.Faults, r.mixed) }},
-	{Name: "late starts", Kind: Strikes, do: func(r *run) { fault.PickLate(r.Faults) }},
-	{Name: "infancy", Kind: Strikes, do: func(r *run) { fault.PickInfancy(r.Faults) }},
+	{Name: "two builds", Kind: FaultPart, do: func(r *run) { fault.PickMixed(r.Faults, r.mixed) }},
+	{Name: "late starts", Kind: FaultPart, do: func(r *run) { fault.PickLate(r.Faults) }},
+	{Name: "infancy", Kind: FaultPart, do: func(r *run) { fault.PickEarlyWipe(r.Faults) }},
 }
 
 func actorParts() (all []Part) {
 	for _, k := range actor.Kinds {
 		p := Part{Name: k.Name, do: func(r *run) { k.Add(r.Actors) }}
 		if k.Silent {
-			p.Kind = Looks
+			p.Kind = CheckPart
 		}
 		all = append(all, p)
 	}
@@ -73,42 +73,42 @@ func weightedPart(weight uint64, name string, kind PartKind, do func(*scenario.R
 }
 
 var livenessPhase = []Part{
-	{Name: fault.StayDown, Kind: Strikes, Later: true,
+	{Name: fault.StayDown, Kind: FaultPart, Later: true,
 		do: func(r *run) { liveness.Check(r.Clients) }},
 }
 
 // steadyChecks observe the repaired cluster, without faults.
 var steadyChecks = []Part{
-	recoveryPart("calm", Looks, scenario.Calm),
-	recoveryPart("expiries", Looks, scenario.AwaitExpiries),
-	recoveryPart("ships", Asks, scenario.Ships),
-	recoveryPart("invalid requests", Asks, (*scenario.Run).InvalidRequests),
+	recoveryPart("calm", CheckPart, scenario.FaultFree),
+	recoveryPart("expiries", CheckPart, scenario.AwaitExpiries),
+	recoveryPart("ships", RequestPart, scenario.BackupUploads),
+	recoveryPart("invalid requests", RequestPart, (*scenario.Run).InvalidRequests),
 }
 
 // catchUpEnding and clientsEnding end the focused runs of those kinds.
 var (
-	catchUpEnding = []Part{weightedPart(1, "damaged stream", Looks, (*scenario.Run).DamagesStream),
-		weightedPart(1, "queued renewals", Strikes, (*scenario.Run).QueuedRenewals)}
-	clientsEnding = []Part{weightedPart(1, "revoked watch", Asks, (*scenario.Run).RevokedWatch)}
+	catchUpEnding = []Part{weightedPart(1, "damaged stream", CheckPart, (*scenario.Run).DamagesStream),
+		weightedPart(1, "queued renewals", FaultPart, (*scenario.Run).QueuedRenewals)}
+	clientsEnding = []Part{weightedPart(1, "revoked watch", RequestPart, (*scenario.Run).RevokedWatch)}
 )
 
 // restChecks end every kind of run. No member restarts before them, as that would reset whatever a
 // fault has left stuck.
 var restChecks = []Part{
-	recoveryPart("background work", Asks, scenario.BackgroundWork),
-	recoveryPart("latency", Asks, scenario.Latency),
-	recoveryPart("remains", Looks, scenario.Remains),
-	recoveryPart("idle state", Looks, scenario.IdleState),
+	recoveryPart("background work", RequestPart, scenario.BackgroundWork),
+	recoveryPart("latency", RequestPart, scenario.Latency),
+	recoveryPart("remains", CheckPart, scenario.CheckLeaks),
+	recoveryPart("idle state", CheckPart, scenario.IdleState),
 }
 
 // bucketChecks restore what the cluster has uploaded.
-var bucketChecks = []Part{recoveryPart("shipped", Looks, scenario.ShippedLeads)}
+var bucketChecks = []Part{recoveryPart("shipped", CheckPart, scenario.RestoreFromBucket)}
 
 // bucketDamage ends a backup run, as the bucket then no longer has all that was uploaded.
-var bucketDamage = []Part{weightedPart(1, "damaged bucket", Strikes, scenario.DamagesBucket)}
+var bucketDamage = []Part{weightedPart(1, "damaged bucket", FaultPart, scenario.DamagesBucket)}
 
 // rehearsals end the focused runs of some kinds. They work on a copy of a member's files.
-var rehearsals = []Part{{Name: string(verdict.Rehearsal), Kind: Looks, Later: true,
+var rehearsals = []Part{{Name: string(verdict.Rehearsal), Kind: CheckPart, Later: true,
 	do: func(r *run) { rehearsal.Play(r.Checks) }}}
 
 // lastParts end the focused runs of each kind.
@@ -123,54 +123,54 @@ var lastParts = map[string][]Part{
 // scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
 // the most.
 var scenarios = []Part{
-	weightedPart(100, "travels", Strikes, scenario.Travels),
-	weightedPart(1, "without some", Strikes, scenario.WithoutSome),
-	weightedPart(4, "dies within a change", Strikes, scenario.DiesWithinChange),
-	weightedPart(3, "replaced", Strikes, scenario.Replaced),
-	weightedPart(3, "removed under load", Strikes, scenario.RemovedUnderLoad),
-	weightedPart(3, "reverted disk", Strikes, scenario.RevertedDisk),
-	weightedPart(3, "unsafe changes", Strikes, scenario.UnsafeChanges),
-	weightedPart(2, "learners", Strikes, scenario.Learners),
-	weightedPart(4, "emptied bucket", Strikes, scenario.EmptiesBucket),
-	weightedPart(10, "scrubs", Strikes, scenario.Scrub),
-	weightedPart(2, "unproved", Strikes, scenario.Unproved),
-	weightedPart(2, "late renewal", Strikes, scenario.LateRenewal),
-	weightedPart(5, "failover", Strikes, scenario.Failover),
-	weightedPart(3, "hung leader", Strikes, scenario.HungLeader),
-	weightedPart(3, "hung catch-up", Strikes, scenario.HungCatchUp),
-	weightedPart(300, "flood", Asks, scenario.Flood),
-	weightedPart(100, "lag", Asks, scenario.Lag),
-	weightedPart(5, "clean stop", Strikes, scenario.StopsCleanly),
+	weightedPart(100, "travels", FaultPart, scenario.PeerConnectivity),
+	weightedPart(1, "without some", FaultPart, scenario.MinorityDown),
+	weightedPart(4, "dies within a change", FaultPart, scenario.DiesWithinChange),
+	weightedPart(3, "replaced", FaultPart, scenario.Replaced),
+	weightedPart(3, "removed under load", FaultPart, scenario.RemovedUnderLoad),
+	weightedPart(3, "reverted disk", FaultPart, scenario.RevertedDisk),
+	weightedPart(3, "unsafe changes", FaultPart, scenario.UnsafeChanges),
+	weightedPart(2, "learners", FaultPart, scenario.Learners),
+	weightedPart(4, "emptied bucket", FaultPart, scenario.EmptiesBucket),
+	weightedPart(10, "scrubs", FaultPart, scenario.Scrub),
+	weightedPart(2, "unproved", FaultPart, scenario.UnconfirmedLeader),
+	weightedPart(2, "late renewal", FaultPart, scenario.LateRenewal),
+	weightedPart(5, "failover", FaultPart, scenario.Failover),
+	weightedPart(3, "hung leader", FaultPart, scenario.HungLeader),
+	weightedPart(3, "hung catch-up", FaultPart, scenario.HungCatchUp),
+	weightedPart(300, "flood", RequestPart, scenario.Flood),
+	weightedPart(100, "lag", RequestPart, scenario.Lag),
+	weightedPart(5, "clean stop", FaultPart, scenario.StopsCleanly),
 }
 
 // dataChecks examine the contents of the disks and the bucket.
 var dataChecks = []Part{
-	recoveryPart("power loss", Strikes, scenario.LosesPower),
-	recoveryPart("past", Looks, scenario.PastLeads),
+	recoveryPart("power loss", FaultPart, scenario.LosesPower),
+	recoveryPart("past", CheckPart, scenario.PointInTime),
 	bucketChecks[0],
-	recoveryPart("salvage", Strikes, scenario.Salvage),
-	recoveryPart("anew", Strikes, scenario.BeginsAnew),
-	recoveryPart("rest", Asks, scenario.Rest),
+	recoveryPart("salvage", FaultPart, scenario.Salvage),
+	recoveryPart("anew", FaultPart, scenario.OfflineRestore),
+	recoveryPart("rest", RequestPart, scenario.IdleSpace),
 }
 
 // disasters exceed a cluster's fault tolerance. Each has its own outcome. A seed ends with one.
 var disasters = []Part{
-	weightedPart(40, "lost value", Strikes, scenario.LosesValue),
-	weightedPart(3, "stretches", Strikes, scenario.LosesStretches),
-	weightedPart(3, "second history", Strikes, scenario.SecondHistory),
-	weightedPart(4, "first member", Strikes, scenario.FirstMember),
-	weightedPart(3, "last ones", Strikes, scenario.TwistsOrLoses),
-	weightedPart(2, "wiped majority", Strikes, scenario.WipedMajority),
-	weightedPart(6, "sequel", Strikes, scenario.Sequel),
+	weightedPart(40, "lost value", FaultPart, scenario.LosesValue),
+	weightedPart(3, "stretches", FaultPart, scenario.LosesExtents),
+	weightedPart(3, "second history", FaultPart, scenario.SecondHistory),
+	weightedPart(4, "first member", FaultPart, scenario.FirstMember),
+	weightedPart(3, "last ones", FaultPart, scenario.CorruptsMemoryOrLosesValue),
+	weightedPart(2, "wiped majority", FaultPart, scenario.WipedMajority),
+	weightedPart(6, "sequel", FaultPart, scenario.SuccessorCluster),
 }
 
 // migrations run on clusters of their own.
-var migrations = []Part{recoveryPart("move", Strikes, shadow.Move)}
+var migrations = []Part{recoveryPart("move", FaultPart, migration.Migrate)}
 
-// Parts lists all parts. The calm clients are run by another part, which checks whether the plan
-// has them.
+// Parts lists all parts. The steady-state clients are run by another part, which checks whether the
+// plan has them.
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
-	[]Part{recoveryPart(actor.CalmClients, Asks, nil)},
+	[]Part{recoveryPart(actor.FaultFreeClients, RequestPart, nil)},
 	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, catchUpEnding, clientsEnding,
 	rehearsals, disasters, migrations)
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/setup"
@@ -47,8 +47,8 @@ func TestPlan_GivesTheRunOfItsSeed(t *testing.T) {
 func replayFromPlans(t *testing.T, kind string) {
 	seeds, same := []uint64{1, 4, 6, 7, 10, 11}, 0
 	for _, seed := range seeds {
-		was := Simulate(Options{Seed: seed, Kind: kind, Noted: true})
-		text := was.Noted.String()
+		was := Simulate(Options{Seed: seed, Kind: kind, RecordPlan: true})
+		text := was.RecordedPlan.String()
 		p, err := ReadPlan(strings.NewReader(text))
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -58,12 +58,12 @@ func replayFromPlans(t *testing.T, kind string) {
 		}
 		is := Simulate(Options{Plan: p})
 		if is.Ops == was.Ops && is.Counts.Answered == was.Counts.Answered &&
-			is.World.Messages == was.World.Messages && is.Counts.Struck.String() == was.Counts.Struck.String() {
+			is.World.Messages == was.World.Messages && is.Counts.Injected.String() == was.Counts.Injected.String() {
 			same++
 			continue
 		}
 		t.Logf("seed %d:\nits run   %s %v\nthe plan's %s %v",
-			seed, was.Line(), was.Counts.Struck, is.Line(), is.Counts.Struck)
+			seed, was.Line(), was.Counts.Injected, is.Line(), is.Counts.Injected)
 	}
 	if same <= len(seeds)/2 {
 		t.Errorf("only %d of %d plans give the run of their seed", same, len(seeds))
@@ -105,7 +105,7 @@ func TestPlan_SetsOneFieldOnly(t *testing.T) {
 			}
 			tried[path] = true
 			if r := Simulate(Options{Plan: &plan.Plan{Set: []string{line}}}); r.Failure != nil {
-				t.Errorf("set %s: it breaks the promise of %s", line, r.Failure.Promise)
+				t.Errorf("set %s: it violates the invariant %s", line, r.Failure.Invariant)
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func TestPlan_AFloodBringsItsBounds(t *testing.T) {
 // A plan tells the calls of all services.
 func TestPlan_LeasesLocksElectionsAndWatches(t *testing.T) {
 	p, err := ReadPlan(strings.NewReader(`
-		set Trouble 8s
+		set FaultPhase 8s
 		2s client who=0 held LeaseGrantRequest ID:7 TTL:5
 		3s client who=0 LeaseKeepAliveRequest ID:7
 		3s client who=0 at=m1 LockRequest name:"k/lock" lease:7
@@ -152,15 +152,16 @@ func TestPlan_LeasesLocksElectionsAndWatches(t *testing.T) {
 	if r.Failure != nil {
 		t.Fatal(r.Failure)
 	}
-	if c := &r.Counts; c.Renewed != 1 || c.Locked != 1 || c.Elected != 1 || c.Told != 3 {
-		t.Errorf("%d renewals, %d locks, %d elections won, %d events told", c.Renewed, c.Locked, c.Elected, c.Told)
+	if c := &r.Counts; c.Renewed != 1 || c.Locked != 1 || c.Elected != 1 || c.WatchEvents != 3 {
+		t.Errorf("%d renewals, %d locks, %d elections won, %d events told", c.Renewed, c.Locked, c.Elected, c.WatchEvents)
 	}
 }
 
-// The downgrade that a plan leaves enabled is ended with the trouble, so that the run can go on.
+// The downgrade that a plan leaves enabled is ended with the fault phase, so that the run can go
+// on.
 func TestPlan_DowngradesAndDefragmentations(t *testing.T) {
 	p, err := ReadPlan(strings.NewReader(`
-		set Trouble 8s
+		set FaultPhase 8s
 		4s client who=operator at=m1 DowngradeRequest action:ENABLE version:"3.6"
 		5s client who=operator at=m2 DowngradeRequest action:ENABLE version:"3.6"
 		6s client who=operator at=m2 DefragmentRequest
@@ -173,8 +174,8 @@ func TestPlan_DowngradesAndDefragmentations(t *testing.T) {
 	if r.Failure != nil {
 		t.Fatal(r.Failure)
 	}
-	if r.Counts.Tidied != 1 || !strings.Contains(strings.ToLower(story.String()), "downgrade") {
-		t.Errorf("%d members were defragmented in this run:\n%s", r.Counts.Tidied, &story)
+	if r.Counts.Defragmented != 1 || !strings.Contains(strings.ToLower(story.String()), "downgrade") {
+		t.Errorf("%d members were defragmented in this run:\n%s", r.Counts.Defragmented, &story)
 	}
 }
 
@@ -182,7 +183,7 @@ func TestPlan_DowngradesAndDefragmentations(t *testing.T) {
 func TestPlan_WrittenByHand(t *testing.T) {
 	p, err := ReadPlan(strings.NewReader(`
 		# The leader loses its power right after a put, and another member is asked.
-		set Trouble 20s
+		set FaultPhase 20s
 		3s client who=0 at=m0 PutRequest key:"a" value:"1"
 		3.002s crash power
 		12s client who=0 at=m1 RangeRequest key:"a"
@@ -194,8 +195,8 @@ func TestPlan_WrittenByHand(t *testing.T) {
 	if r.Failure != nil {
 		t.Fatal(r.Failure)
 	}
-	if r.Counts.Struck["crash"] != 1 || r.World.PowerLosses != 1 || r.Ops < 2 {
-		t.Errorf("%d operations, %v, %d losses of power", r.Ops, r.Counts.Struck, r.World.PowerLosses)
+	if r.Counts.Injected["crash"] != 1 || r.World.PowerLosses != 1 || r.Ops < 2 {
+		t.Errorf("%d operations, %v, %d losses of power", r.Ops, r.Counts.Injected, r.World.PowerLosses)
 	}
 	if slices.Contains(p.With, "calm") || r.Simulated > 2*time.Minute {
 		t.Errorf("it takes %v", r.Simulated)
@@ -204,7 +205,7 @@ func TestPlan_WrittenByHand(t *testing.T) {
 
 func TestPlan_TellsChangesOfTheMembers(t *testing.T) {
 	p, err := ReadPlan(strings.NewReader(`set Publishing true
-set Trouble 30s
+set FaultPhase 30s
 10s client who=steward at=m1 MemberAddRequest peerURLs:"http://new:2380" isLearner:true
 22s client who=steward at=m1 added=0 MemberPromoteRequest
 24s client who=steward at=m0 member=m2 MemberRemoveRequest
@@ -221,7 +222,7 @@ set Trouble 30s
 // A failed run heals its faults at the instant of the failure, which must not hide them.
 func TestExplain_ListsTheFaultsAtTheFailure(t *testing.T) {
 	p, err := ReadPlan(strings.NewReader(
-		"set Trouble 10s\n3s pause who=m1 for=1m\n5s crash who=nobody\n"))
+		"set FaultPhase 10s\n3s pause who=m1 for=1m\n5s crash who=nobody\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +244,7 @@ func TestPlan_RefusesABadThreshold(t *testing.T) {
 			t.Fatal(err)
 		}
 		f := Simulate(Options{Plan: p}).Failure
-		if (f == nil) != (want == "") || f != nil && !strings.Contains(f.Story, want) {
+		if (f == nil) != (want == "") || f != nil && !strings.Contains(f.Message, want) {
 			t.Errorf("%s fails with %v, want %q", threshold, f, want)
 		}
 	}

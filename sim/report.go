@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/detcd/detcd/sim/counts"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/report/counts"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -15,7 +15,7 @@ import (
 func (r *Result) Line() string {
 	result := "ok"
 	if r.Failure != nil {
-		result = "FAILED(" + strings.ReplaceAll(r.Failure.Promise, " ", "-") + ")"
+		result = "FAILED(" + strings.ReplaceAll(r.Failure.Invariant, " ", "-") + ")"
 	}
 	if r.Kind != "" {
 		result += " kind=" + r.Kind
@@ -24,10 +24,10 @@ func (r *Result) Line() string {
 		r.Seed, r.Fingerprint, r.Members, int64(r.Simulated.Seconds()), r.Events, r.Ops, r.World.Crashes, r.Counts.Partitions, result)
 }
 
-// NeverStruck returns the kinds of faults that were never injected. The fixed seeds inject all.
-func (t *Totals) NeverStruck() (never []string) {
+// NeverInjected returns the kinds of faults that were never injected. The fixed seeds inject all.
+func (t *Totals) NeverInjected() (never []string) {
 	for _, name := range planNames().Faults {
-		if t.Counts.Struck[name] == 0 {
+		if t.Counts.Injected[name] == 0 {
 			never = append(never, name)
 		}
 	}

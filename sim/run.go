@@ -18,15 +18,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/sim/actor"
+	"github.com/detcd/detcd/sim/check/liveness"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/counts"
-	"github.com/detcd/detcd/sim/explain"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/liveness"
-	"github.com/detcd/detcd/sim/internal/timeline"
 	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/report/counts"
+	"github.com/detcd/detcd/sim/report/explain"
+	"github.com/detcd/detcd/sim/report/timeline"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
@@ -50,8 +50,8 @@ type Options struct {
 	Plan *plan.Plan
 	// StopAt is the event before which a debugger stops, or 0.
 	StopAt uint64
-	// Noted records the run's choices in Result.Noted.
-	Noted bool
+	// RecordedPlan records the run's choices in Result.RecordedPlan.
+	RecordPlan bool
 	// Timeline fills Result.Timeline. It does not change the run.
 	Timeline bool
 }
@@ -76,11 +76,11 @@ type Result struct {
 	Story string
 	// Timeline is the run on one screen: setup, main events, checks and verdict.
 	Timeline string `json:"-"`
-	// Plan is the plan that the run followed, or nil for a seed. Noted, if requested, is a plan
+	// Plan is the plan that the run followed, or nil for a seed. RecordedPlan, if set, is a plan
 	// that reproduces the run.
-	Plan, Noted *plan.Plan `json:"-"`
-	// Picture visualizes the history that porcupine rejected. It is nil otherwise.
-	Picture func(io.Writer) error `json:"-"`
+	Plan, RecordedPlan *plan.Plan `json:"-"`
+	// Visualize visualizes the history that porcupine rejected. It is nil otherwise.
+	Visualize func(io.Writer) error `json:"-"`
 }
 
 // run is a simulation directed by a seed or a plan.
@@ -104,7 +104,7 @@ func Simulate(o Options) Result {
 	if err = errors.Join(err, thresholdErr); err != nil {
 		return Result{
 			Plan:    o.Plan,
-			Failure: &cluster.Failure{Promise: plan.Promise, Story: err.Error()},
+			Failure: &cluster.Failure{Invariant: plan.Invariant, Message: err.Error()},
 		}
 	}
 	var tracer *world.Tracer
@@ -119,12 +119,12 @@ func Simulate(o Options) Result {
 		r.Until = o.Plan.Until
 	}
 	r.World.StopAt(o.StopAt)
-	if o.Noted {
-		r.Clients.TakeNotes()
+	if o.RecordPlan {
+		r.Clients.RecordPlan()
 	}
-	var narrator *explain.Narrator
+	var reporter *explain.Reporter
 	if r.Story.Telling {
-		narrator = explain.New(r.Clients)
+		reporter = explain.New(r.Clients)
 	}
 	if o.Timeline {
 		r.timeline = timeline.Record(r.Clients)
@@ -136,16 +136,16 @@ func Simulate(o Options) Result {
 	r.Guarded(r.runPhases)
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()
 	if r.Failure == nil {
-		r.Guarded(func() { result.Picture = r.Clients.Judge() })
+		r.Guarded(func() { result.Visualize = r.Clients.CheckHistory() })
 	}
 	r.writeOutputs(tracer, o.Story)
-	if o.Noted {
-		result.Noted = r.Clients.Noted(config.Fields(), slices.DeleteFunc(planNames().Parts, r.skipped))
+	if o.RecordPlan {
+		result.RecordedPlan = r.Clients.RecordedPlan(config.Fields(), slices.DeleteFunc(planNames().Parts, r.skipped))
 	}
-	if narrator != nil {
-		result.Story = narrator.Account()
+	if reporter != nil {
+		result.Story = reporter.Report()
 	}
-	result.Members = len(r.Seats)
+	result.Members = len(r.Replicas)
 	result.Ops = len(r.Clients.History)
 	result.Failure = r.Failure
 	result.Simulated, result.Events = r.World.Now(), r.World.Count()
@@ -180,7 +180,7 @@ func (r *run) writeOutputs(tracer *world.Tracer, storyOut io.Writer) {
 		}
 	}
 	if storyOut != nil {
-		r.Story.Finish(r.Checks.Truth)
+		r.Story.Finish(r.Checks.CommittedLog)
 		if err := r.Story.WriteAll(storyOut); err != nil {
 			r.Failf("story", "the story can't be written: %v", err)
 		}
@@ -194,7 +194,7 @@ func (r *run) runPhases() {
 		return
 	}
 	r.runParts(bootstrapFaults)
-	fault.StartFounders(r.Faults)
+	fault.StartInitialMembers(r.Faults)
 	r.Clients.AddMix()
 	actor.FollowPlan(r.Actors)
 	r.runParts(actorParts())
@@ -202,7 +202,7 @@ func (r *run) runPhases() {
 	r.injectFaults()
 	r.Faults.Freeze()
 	if r.Setup.HasQuota() {
-		actor.CallOperator(r.Actors) // a plan may set a quota, and leave the operator out
+		actor.AddQuotaOperator(r.Actors) // a plan may set a quota, and leave the operator out
 	}
 	if r.Setup.Kind != "" {
 		r.endFocused()
@@ -222,7 +222,7 @@ func (r *run) runPhases() {
 // runLiveness is a focused run: a new cluster under load gets one set of faults.
 func (r *run) runLiveness() {
 	liveness.MonitorDisks(r.Cluster)
-	fault.StartFounders(r.Faults)
+	fault.StartInitialMembers(r.Faults)
 	r.Faults.Freeze()
 	r.Clients.Part = setup.KindLiveness
 	liveness.CheckShort(r.Clients, r.Faults.Stop)
@@ -245,7 +245,7 @@ const busyRate = 50
 
 // injectFaults runs the fault phase, which ends with the workload.
 func (r *run) injectFaults() {
-	r.Advance(r.Setup.Trouble, r.Clients.HistoryFull)
+	r.Advance(r.Setup.FaultPhase, r.Clients.HistoryFull)
 	n := &r.Counts
 	n.FaultMillis = uint64(r.World.Now().Milliseconds())
 	n.IdleFaultMillis = n.FaultMillis

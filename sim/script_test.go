@@ -15,18 +15,19 @@ import (
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/explain"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/report/explain"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 // TestScripts runs the stories in testdata: commands to a simulated cluster, and below them what came of each. Nothing happens by chance: no fault
 // but what the script asks for, messages take a millisecond, and members ask for votes in the order of their numbers: m0 first, if it can.
-// At the end of each story (a file, or where the next cluster begins) all faults end, and the whole history is held to every promise that a seed is held to.
+// At the end of each story (a file, or where the next cluster begins) all faults end, and the whole
+// history is checked for every invariant, as a seed is.
 //
 // After a change that is meant, `go test ./sim -run TestScripts -rewrite` writes the answers anew; read the difference before you keep it.
 //
@@ -60,8 +61,8 @@ import (
 //	renew NAME m1           one renewal, at that member
 //	lock NAME               who has the lease of that name asks for the lock, and is told when it has it; unlock NAME
 //
-//	partition m0 | m1 m2    cut links between the groups; heal mends all
-//	lose m0 m1 append       messages of that kind (or a node.MessageKind) are lost, until: lose nothing
+//	partition m0 | m1 m2    cut links between the groups; heal restores all
+//	lose m0 m1 append       messages of that kind (or a wire.MessageKind) are lost, until: lose nothing
 //	gone m1 m0              m1 is told that the process of m0 has ended, true or not
 //	pause m0, wake m0       it is held still; it goes on
 //	crash m1                its process ends; start m1: it starts again
@@ -103,14 +104,14 @@ func TestScripts(t *testing.T) {
 type script struct {
 	t        *testing.T
 	r        *scenario.Run
-	narrator *explain.Narrator
+	reporter *explain.Reporter
 	told     []string
 	heard    int // lines of the run's story that were told
 	clients  []*client.Client
 	actors   map[string]*named
 	leads    map[string]bool // members that lead, as far as was told
 	counted  world.Counts    // at the last cost
-	cut      [][2]*cluster.Seat
+	cut      [][2]*cluster.Replica
 	lost     loss
 	also     *regexp.Regexp // lines of the story that are told besides; nil: none
 }
@@ -169,47 +170,48 @@ func (s *script) block(t *testing.T, d *datadriven.TestData) string {
 	return strings.Join(s.told, "\n") + "\n"
 }
 
-// mustHold ends the script when a promise is broken.
+// mustHold ends the script when an invariant is violated.
 func (s *script) mustHold() {
 	s.t.Helper()
 	if f := s.r.Failure; f != nil {
-		s.t.Fatalf("the promise of %s is broken: %s\n%s", f.Promise, f, s.narrator.Account())
+		s.t.Fatalf("the invariant %q is violated: %s\n%s", f.Invariant, f, s.reporter.Report())
 	}
 }
 
-// end ends all faults, and holds the run to its promises: as the members are, and from what their disks hold alone.
+// end ends all faults, and checks the invariants: as the members are, and from what their disks
+// hold alone.
 func (s *script) end() {
 	r := s.r
 	if r == nil || s.t.Failed() {
 		return
 	}
 	r.Guarded(func() {
-		s.mend()
+		s.healAll()
 		r.StartAll()
 		for _, x := range r.Clients.Sessions {
 			x.Abandon()
 		}
 		s.reconnect()
 		scenario.Recover(r, "at the end")
-		for _, x := range r.Seats {
+		for _, x := range r.Replicas {
 			x.Crash(true)
 			x.StartSoon()
 		}
 		s.reconnect()
 		scenario.Recover(r, "after a loss of power of all members")
-		r.Clients.Judge()
+		r.Clients.CheckHistory()
 	})
 	s.mustHold()
 }
 
-// mend takes back what the script has broken.
-func (s *script) mend() {
+// healAll takes back what the script has broken.
+func (s *script) healAll() {
 	s.heal()
-	s.lost, s.r.ByHand = loss{}, false
-	for _, x := range s.r.Seats {
-		if x.PutBack != nil && !x.Removed { // a script may wipe more than the cluster survives
+	s.lost, s.r.Manual = loss{}, false
+	for _, x := range s.r.Replicas {
+		if x.Reverted != nil && !x.Removed { // a script may wipe more than the cluster survives
 			x.Crash(false)
-			fault.PutDisksBack(x)
+			fault.RevertDisks(x)
 		}
 		x.Host.Disarm()
 		well(x)
@@ -217,7 +219,7 @@ func (s *script) mend() {
 	}
 }
 
-// heal mends the links that the script has cut.
+// heal restores the links that the script has cut.
 func (s *script) heal() {
 	for _, c := range s.cut {
 		s.r.World.Net().Unblock(c[0].Host, c[1].Host)
@@ -225,8 +227,8 @@ func (s *script) heal() {
 	s.cut = nil
 }
 
-// well makes a seat's disks as they were.
-func well(s *cluster.Seat) {
+// well makes a replica's disks as they were.
+func well(s *cluster.Replica) {
 	s.Host.SetSlowness(100)
 	fault.DisksOf(s).DiskFault = false // so that nothing is told
 	fault.RepairDisks(s)
@@ -302,14 +304,14 @@ func (s *script) until(what string, holds func() bool) {
 var setupFields = map[string]string{
 	"members": "Members", "joined": "Joined", "segment": "Node.SegmentBytes",
 	"snapshot": "Node.SnapshotEntries", "catch-up": "Node.CatchUpEntries",
-	"checkpoint": "Node.LeaseCheckpointInterval", "batches": "Node.Limits.BatchesUnderWay",
+	"checkpoint": "Node.LeaseCheckpointInterval", "batches": "Node.Limits.BatchesInFlight",
 	"compact-events": "Node.Limits.CompactEvents", "compact-pause": "Node.Limits.CompactPause",
 }
 
 func (s *script) cluster(c command) {
 	s.end() // of the story before
 	setup := setup.Plain()
-	setup.Chance, setup.Limits.StrictReconfig = 0, false
+	setup.Salt, setup.Limits.StrictReconfig = 0, false
 	setup.TightDisks, setup.Node.PromoteLearners = c.has("tight"), c.has("promote")
 	var set []string
 	older := format.Admission - 1
@@ -329,13 +331,13 @@ func (s *script) cluster(c command) {
 	*s = script{t: s.t, told: s.told, r: scenario.New(setup, nil, true),
 		actors: map[string]*named{}, leads: map[string]bool{}}
 	rand.Reader = ranks{s.r}
-	s.narrator = explain.New(s.r.Clients)
+	s.reporter = explain.New(s.r.Clients)
 	s.r.Healed = true // nothing breaks by chance
 	s.r.On.Sending.Add(s.loses)
-	if s.r.ByHand = c.has("by-hand"); s.r.ByHand {
+	if s.r.Manual = c.has("by-hand"); s.r.Manual {
 		s.r.AllowChanges()
 	}
-	for _, x := range s.r.Seats {
+	for _, x := range s.r.Replicas {
 		if c.lists("older", x.Name) {
 			x.Reads, s.r.Checks.Older = older, older
 		}
@@ -353,7 +355,7 @@ type ranks struct{ r *scenario.Run }
 func (k ranks) Read(p []byte) (int, error) {
 	rank := 0
 	if h := k.r.World.Acting(); h != nil {
-		rank = h.Index() * (9 / max(1, len(k.r.Seats)-1))
+		rank = h.Index() * (9 / max(1, len(k.r.Replicas)-1))
 	}
 	for i := range p {
 		p[i] = byte(rank)
@@ -363,7 +365,7 @@ func (k ranks) Read(p []byte) (int, error) {
 
 // show tells a line for each member.
 func (s *script) show() {
-	for _, x := range s.r.Seats {
+	for _, x := range s.r.Replicas {
 		switch {
 		case x.Process == nil && x.Starts == 0:
 			s.told = append(s.told, x.Name+" has not started yet")
@@ -395,8 +397,8 @@ func (s *script) follows(name string) bool {
 	if l == nil || name != "" && l.Name != name {
 		return false
 	}
-	for _, x := range s.r.Seats {
-		cut := slices.Contains(s.cut, [2]*cluster.Seat{l, x}) // a partition cuts both ways
+	for _, x := range s.r.Replicas {
+		cut := slices.Contains(s.cut, [2]*cluster.Replica{l, x}) // a partition cuts both ways
 		if x.Process == nil || x.Removed || x.Host.Paused() || cut {
 			continue
 		}

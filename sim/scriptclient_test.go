@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -69,14 +69,14 @@ func (c command) bound(before world.Counts, puts int) {
 func (c command) request() proto.Message {
 	switch key := []byte(c.word(1)); c.name {
 	case "add":
-		url := fmt.Sprintf("http://new%d.simulated:2380", len(c.r.Seats))
+		url := fmt.Sprintf("http://new%d.simulated:2380", len(c.r.Replicas))
 		return &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: c.word(1) == "learner"}
 	case "promote":
-		return &pb.MemberPromoteRequest{ID: uint64(c.seat(1).Peer.ID)}
+		return &pb.MemberPromoteRequest{ID: uint64(c.replica(1).Peer.ID)}
 	case "remove":
-		return &pb.MemberRemoveRequest{ID: uint64(c.seat(1).Peer.ID)}
+		return &pb.MemberRemoveRequest{ID: uint64(c.replica(1).Peer.ID)}
 	case "move":
-		return &pb.MoveLeaderRequest{TargetID: uint64(c.seat(1).Peer.ID)}
+		return &pb.MoveLeaderRequest{TargetID: uint64(c.replica(1).Peer.ID)}
 	case "downgrade":
 		if c.word(1) == "cancel" {
 			return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
@@ -108,8 +108,8 @@ func (c command) send(r proto.Message) (answered func() bool) {
 	}
 	switch c.name {
 	case "add", "promote", "remove", "move", "downgrade": // which the history has no place for
-		conn := &client.Connection{Run: c.r.Clients, Chance: c.r.World.Stream("script"), At: c.seat(0)}
-		conn.Invoke(c.r.Setup.Patience, r, func(p client.Reply) {
+		conn := &client.Connection{Run: c.r.Clients, Rand: c.r.World.Stream("script"), At: c.replica(0)}
+		conn.Invoke(c.r.Setup.Timeout, r, func(p client.Reply) {
 			if _, ok := p.Value.(proto.Message); ok {
 				tell("ok")
 			} else {
@@ -124,7 +124,7 @@ func (c command) send(r proto.Message) (answered func() bool) {
 
 // sendQuietly sends a request by a client of the member's that has nothing else under way.
 func (c command) sendQuietly(r proto.Message, done func(op int)) {
-	x := c.seat(0)
+	x := c.replica(0)
 	var with *client.Client
 	for _, cl := range c.clients {
 		if cl.At == x && cl.Op < 0 {
@@ -148,9 +148,9 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) {
 // outcome says what came of a request.
 func outcome(o *linearizability.Operation) string {
 	switch {
-	case o.Outcome == linearizability.Answered:
+	case o.Outcome == linearizability.Succeeded:
 		return story.Text{Message: o.Response}.String()
-	case o.Outcome == linearizability.Refused:
+	case o.Outcome == linearizability.Rejected:
 		return fmt.Sprintf("refused: %v", o.Err)
 	case o.Err == nil:
 		return "no answer: nobody knows what came of it"
@@ -174,7 +174,7 @@ func (c command) act() {
 		c.watch(name)
 	case "resume":
 		w := c.actor(name).watcher
-		w.At = c.seat(1)
+		w.At = c.replica(1)
 		goOn(w)
 		c.until("the watch stands", w.Stream.Settled)
 	case "lease":
@@ -183,8 +183,8 @@ func (c command) act() {
 		c.actor(name).session.Abandon()
 	case "renew":
 		s, over := c.actor(name).session, false
-		s.Calls.At = c.seat(1)
-		s.RenewOnce(s.Lease, func(a *leases.Answer) {
+		s.Calls.At = c.replica(1)
+		s.RenewOnce(s.Lease, func(a *leases.TTLCall) {
 			over = true
 			c.say("%s's renewal is %v, with %d s", name, a.Outcome, a.TTL)
 		})
@@ -200,8 +200,8 @@ func (c command) act() {
 
 // watch begins a watch of one key.
 func (c command) watch(name string) {
-	s := c.seat(1)
-	w := &client.Watcher{Connection: client.Connection{Run: c.r.Clients, ID: client.WatcherIDs + len(c.r.Clients.Watchers), Chance: c.r.World.Stream("watcher " + name), At: s},
+	s := c.replica(1)
+	w := &client.Watcher{Connection: client.Connection{Run: c.r.Clients, ID: client.WatcherIDs + len(c.r.Clients.Watchers), Rand: c.r.World.Stream("watcher " + name), At: s},
 		Packs: c.r.World.Stream("packs " + name)}
 	c.r.Clients.Watchers = append(c.r.Clients.Watchers, w)
 	c.actors[name] = &named{watcher: w}
@@ -220,7 +220,7 @@ func goOn(w *client.Watcher) {
 		rec.Live = false
 		if !old.Ended[rec] {
 			r := proto.CloneOf(rec.Request)
-			r.StartRevision = rec.Next()
+			r.StartRevision = rec.NextRevision()
 			w.Create(r, rec)
 		}
 	}
@@ -229,7 +229,7 @@ func goOn(w *client.Watcher) {
 // reconnect has the watchers go on whose member has ended.
 func (s *script) reconnect() {
 	for _, w := range s.r.Clients.Watchers {
-		if !w.Stream.Stands() {
+		if !w.Stream.IsLive() {
 			s.until("somebody lives", func() bool { return w.At.Process != nil })
 			goOn(w)
 		}
@@ -237,7 +237,7 @@ func (s *script) reconnect() {
 }
 
 func (c command) lease(name string) {
-	x := c.seat(1)
+	x := c.replica(1)
 	s := c.r.Clients.AddSession(name, client.SessionIDs+len(c.r.Clients.Sessions))
 	s.Client.At, s.Calls.At, c.actors[name] = x, x, &named{session: s}
 	over := false
@@ -251,13 +251,13 @@ func (c command) lease(name string) {
 func (c command) look(name string) {
 	s := c.actor(name).session
 	if len(c.words) > 1 {
-		s.Calls.At = c.seat(1)
+		s.Calls.At = c.replica(1)
 	}
-	before := len(s.Lease.Looks)
-	s.Look()
-	c.until("there is an answer", func() bool { return len(s.Lease.Looks) > before })
-	l := s.Lease.Looks[before]
-	if l.Outcome == linearizability.Refused {
+	before := len(s.Lease.TimeToLives)
+	s.TimeToLive()
+	c.until("there is an answer", func() bool { return len(s.Lease.TimeToLives) > before })
+	l := s.Lease.TimeToLives[before]
+	if l.Outcome == linearizability.Rejected {
 		c.say("%s's lease is gone", name)
 		return
 	}
@@ -270,13 +270,13 @@ func (c command) lock(name string) {
 	rec := &locks.Record{Client: a.session.Client.ID, Name: client.LockName, Lease: a.session.Lease, Call: r.Stamp(),
 		Return: linearizability.Never, Until: leases.Forever}
 	r.Clients.Locks, a.lock = append(r.Clients.Locks, rec), rec
-	a.session.Calls.Invoke(r.Setup.Patience*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p client.Reply) {
+	a.session.Calls.Invoke(r.Setup.Timeout*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p client.Reply) {
 		resp, ok := p.Value.(*v3lockpb.LockResponse)
 		if !ok {
 			c.say("%s did not get the lock: %v", name, p.Value)
 			return
 		}
-		rec.Outcome, rec.Key, rec.From, rec.Return = linearizability.Answered, resp.GetKey(), r.Now(), r.Stamp()
+		rec.Outcome, rec.Key, rec.From, rec.Return = linearizability.Succeeded, resp.GetKey(), r.Now(), r.Stamp()
 		c.say("%s has the lock", name)
 	})
 }
@@ -284,7 +284,7 @@ func (c command) lock(name string) {
 func (c command) unlock(name string) {
 	a, r, over := c.actor(name), c.r, false
 	a.lock.Until = r.Now()
-	a.session.Calls.Invoke(r.Setup.Patience, &v3lockpb.UnlockRequest{Key: a.lock.Key}, func(client.Reply) { over = true })
+	a.session.Calls.Invoke(r.Setup.Timeout, &v3lockpb.UnlockRequest{Key: a.lock.Key}, func(client.Reply) { over = true })
 	c.until("the lock is given up", func() bool { return over })
 	c.say("%s gives the lock up", name)
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // do carries out one command.
@@ -57,7 +57,7 @@ func (c command) do() {
 	}
 }
 
-// fault carries out a command that breaks or mends something.
+// fault carries out a command that injects or heals a fault.
 func (c command) fault() {
 	switch c.name {
 	case "partition":
@@ -65,15 +65,15 @@ func (c command) fault() {
 	case "heal":
 		c.heal()
 	case "pause":
-		c.seat(0).Host.Pause()
+		c.replica(0).Host.Pause()
 	case "wake":
-		c.seat(0).Resume(c.seat(0).Host.Epoch())
+		c.replica(0).Resume(c.replica(0).Host.Epoch())
 	case "crash":
 		c.crash()
 	case "power":
 		c.power()
 	case "start":
-		x := c.seat(0)
+		x := c.replica(0)
 		if c.has("untold") {
 			who := boot.Identity{Self: x.Peer.ID, Cluster: c.r.Setup.Node.ClusterID}
 			if err := boot.WriteIdentity(x.Host.Tree(), datadir.FindNotes(x.Host.Tree(), x.Flags.DataDir), who); err != nil {
@@ -83,33 +83,33 @@ func (c command) fault() {
 		x.Start(false)
 	case "lose":
 		if c.script.lost = (loss{}); c.word(0) != "nothing" {
-			c.script.lost = loss{c.seat(0), c.seat(1), c.word(2)}
+			c.script.lost = loss{c.replica(0), c.replica(1), c.word(2)}
 		}
 	case "gone":
-		x, id := c.seat(0), c.seat(1).Peer.ID
+		x, id := c.replica(0), c.replica(1).Peer.ID
 		x.Host.Do(0, world.Fault, func() { x.Process.Gone(id) })
 	case "stop":
 		stopped := false
-		c.r.Faults.Stop(c.seat(0), func() { stopped = true })
+		c.r.Faults.Stop(c.replica(0), func() { stopped = true })
 		c.until("the member has stopped", func() bool { return stopped })
 	case "upgrade", "step-back":
-		x := c.seat(0)
+		x := c.replica(0)
 		c.r.Faults.ChangeBuild(x, c.name == "step-back")
 		x.Start(false)
 	case "files":
-		c.r.Story.Say("%s has the WAL files %v", c.seat(0), segments(c.seat(0)))
+		c.r.Story.Say("%s has the WAL files %v", c.replica(0), segments(c.replica(0)))
 	case "truncate":
-		x := c.seat(0)
+		x := c.replica(0)
 		x.MayBeDamaged = x.Host.Disk("wal").Truncate(segments(x)[0], 0)
 	case "disk":
 		c.disk()
 	case "damage":
 		c.damage()
 	case "wipe-quorum":
-		c.r.Faults.Empty(c.seat(0), false)
+		c.r.Faults.Empty(c.replica(0), false)
 	case "wipe":
-		if !c.r.Faults.Wipe(c.seat(0), false) {
-			c.t.Fatal("it can't be wiped: a majority must still have what was promised")
+		if !c.r.Faults.Wipe(c.replica(0), false) {
+			c.t.Fatal("it can't be wiped: a majority must still have what was acknowledged")
 		}
 	default:
 		c.t.Fatalf("unknown command %s", c.name)
@@ -118,36 +118,36 @@ func (c command) fault() {
 
 // loss is a kind of messages that get lost on their way from one member to another.
 type loss struct {
-	from, to *cluster.Seat
+	from, to *cluster.Replica
 	kind     string
 }
 
 func (s *script) loses(m cluster.Message) bool {
-	if m.From.Seat != s.lost.from || m.To != s.lost.to.Peer.ID {
+	if m.From.Replica != s.lost.from || m.To != s.lost.to.Peer.ID {
 		return false
 	}
 	if s.lost.kind == "append" {
 		return check.RaftOf(m.Payload, raftpb.MsgApp) != nil
 	}
-	return node.MessageKind(m.Payload) == s.lost.kind
+	return wire.MessageKind(m.Payload) == s.lost.kind
 }
 
 // partition cuts the links between groups of members.
 func (c command) partition() {
-	group, groups := 0, make(map[*cluster.Seat]int)
+	group, groups := 0, make(map[*cluster.Replica]int)
 	for i, w := range c.words {
 		if w == "|" {
 			group++
 		} else {
-			groups[c.seat(i)] = group
+			groups[c.replica(i)] = group
 		}
 	}
-	for _, a := range c.r.Seats {
-		for _, b := range c.r.Seats {
+	for _, a := range c.r.Replicas {
+		for _, b := range c.r.Replicas {
 			_, inA := groups[a]
 			if _, inB := groups[b]; inA && inB && groups[a] != groups[b] {
 				c.r.World.Net().Block(a.Host, b.Host)
-				c.script.cut = append(c.script.cut, [2]*cluster.Seat{a, b})
+				c.script.cut = append(c.script.cut, [2]*cluster.Replica{a, b})
 			}
 		}
 	}
@@ -155,13 +155,13 @@ func (c command) partition() {
 
 // crash kills a member: now, or while it renames files.
 func (c command) crash() {
-	x := c.seat(0)
+	x := c.replica(0)
 	n := c.numberOption("at-rename", 0)
 	if n == 0 {
 		x.Crash(false)
 		return
 	}
-	x.Host.ArmFuse(int(n)-1, true, func() {
+	x.Host.ArmCrash(int(n)-1, true, func() {
 		x.Cluster.Story.Say("%s is killed while it renames files", x.Name)
 		x.Crash(false)
 	})
@@ -169,19 +169,19 @@ func (c command) crash() {
 
 // power takes a member's power: now, or in the midst of its next write.
 func (c command) power() {
-	x := c.seat(0)
+	x := c.replica(0)
 	if len(c.words) == 1 {
 		x.Crash(true)
 		return
 	}
-	x.Host.ArmFuse(0, false, func() {
+	x.Host.ArmCrash(0, false, func() {
 		x.Cluster.Story.Say("%s loses power in the midst of a write", x.Name)
 		x.Crash(true)
 	})
 }
 
 func (c command) disk() {
-	x := c.seat(0)
+	x := c.replica(0)
 	fault.DisksOf(x).DiskFault = c.words[len(c.words)-1] != "well"
 	if times := c.numberOption("slow", 0); times > 0 {
 		x.Host.SetSlowness(100 * int(times))
@@ -199,17 +199,17 @@ func (c command) disk() {
 	}
 }
 
-var harmNames = map[string]fault.HarmKind{"flip-last": fault.FlipLast, "flip-any": fault.FlipAny, "cut-short": fault.CutShort, "zeroed": fault.Zeroed, "garbled": fault.Garbled,
+var harmNames = map[string]fault.DamageKind{"flip-last": fault.FlipLast, "flip-any": fault.FlipAny, "cut-short": fault.CutShort, "zeroed": fault.Zeroed, "garbled": fault.Garbled,
 	"log-gone": fault.LogGone, "log-older": fault.LogOlder, "flip-beside": fault.FlipBeside, "beside-gone": fault.BesideGone}
 
 // damage has a member end, and find something when it starts.
 func (c command) damage() {
-	x := c.seat(0)
+	x := c.replica(0)
 	kind, known := harmNames[c.word(1)]
 	if !known {
 		c.t.Fatalf("unknown damage %s", c.word(1))
 	}
-	fault.DisksOf(x).Harm = &fault.Harm{Kind: kind, Owed: fault.LogSummary(x, x.Host.Disk("wal").Durable()), Chance: prng.New(1, "harm")}
+	fault.DisksOf(x).PendingDamage = &fault.PendingDamage{Kind: kind, Owed: fault.LogSummary(x, x.Host.Disk("wal").Durable()), Rand: prng.New(1, "harm")}
 	x.Crash(false)
 }
 
@@ -238,14 +238,14 @@ func (c command) parse(text string) (n int64) {
 	return n
 }
 
-// seat is the member that the i-th word names.
-func (c command) seat(i int) *cluster.Seat {
+// replica is the member that the i-th word names.
+func (c command) replica(i int) *cluster.Replica {
 	c.t.Helper()
-	at := slices.IndexFunc(c.r.Seats, func(x *cluster.Seat) bool { return x.Name == c.word(i) })
+	at := slices.IndexFunc(c.r.Replicas, func(x *cluster.Replica) bool { return x.Name == c.word(i) })
 	if at < 0 {
 		c.t.Fatalf("there is no member %s", c.words[i])
 	}
-	return c.r.Seats[at]
+	return c.r.Replicas[at]
 }
 
 func (c command) has(word string) bool { return slices.Contains(c.words, word) }
@@ -267,7 +267,7 @@ func (c command) option(key string) (string, bool) {
 }
 
 // segments lists a member's WAL segments.
-func segments(s *cluster.Seat) []string {
+func segments(s *cluster.Replica) []string {
 	names, _ := s.Host.Disk("wal").List()
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "wal-") })
 }

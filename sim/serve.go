@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/sim/internal/live"
+	"github.com/detcd/detcd/sim/live"
 )
 
 // ServeOptions configures Serve. "detcd-sim serve -h" explains the fields.

@@ -26,11 +26,11 @@ soak: ## simulate many seeds on all cores (SEEDS=1000); save those with rare cov
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=$(PROFILE) ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
 
 fingerprints: ## check that 300 seeds and all plans run as at a commit (BASE=HEAD, SEEDS=300)
-	@$(GO) run ./sim/internal/fingerprints -base=$(or $(BASE),HEAD) \
+	@$(GO) run ./internal/tools/fingerprints -base=$(or $(BASE),HEAD) \
 		$(if $(filter-out file,$(origin SEEDS)),-seeds=$(SEEDS))
 
 coverage: ## list the statements of the core that 500 seeds do not reach; fail below a package's share
-	@$(GO) run ./sim/internal/coverage $(COVERAGE)
+	@$(GO) run ./internal/tools/coverage $(COVERAGE)
 
 sim-profile: ## regenerate the simulator's PGO profile
 	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=$(PROFILE) >/dev/null
@@ -77,7 +77,7 @@ canary: ## check that the simulator catches a planted bug
 	else echo "$$out"; echo "the canary failed for another reason"; exit 1; fi
 
 # The packages in which the event loop shares data with other goroutines.
-INTERLEAVED := ./interleave/... ./statemachine ./statemachine/store ./node/values ./node/serve ./netio/driver ./netio/transport
+INTERLEAVED := ./internal/interleave/... ./statemachine ./statemachine/store ./node/storage/values ./node/api/serve ./netio/driver ./netio/transport
 SCHEDULES   ?= 0
 
 _interleave-build:
@@ -88,7 +88,7 @@ interleave: ## explore goroutine interleavings (SCHEDULES=100000 per scenario; 0
 	$(GOTEST) -tags=detcd_interleave -count=1 -run=Interleave $(INTERLEAVED) -schedules=$(SCHEDULES)
 
 model: ## check bootstrap, membership and repair exhaustively, and print each rule's counterexample
-	$(GO) test -v -count=1 -timeout=2h -run=. ./node/internal/model -full
+	$(GO) test -v -count=1 -timeout=2h -run=. ./node/identity/model -full
 
 mutants: ## reintroduce known bugs and check that each is caught; writes sim/mutants/score.txt
 	$(GO) run ./sim/mutants -alone=40 -score=sim/mutants/score.txt $(MUTANTS)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/shrink"
@@ -180,7 +180,7 @@ func TestShortLiveness(t *testing.T) {
 }
 
 // The plans in testdata/plans once showed a bug, or reach something that seeds seldom do.
-func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
+func TestSimulate_SeedsKeepAllInvariantsAndReachEverything(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	var runs []sim.Options
 	for _, seed := range seeds {
@@ -212,40 +212,40 @@ func TestSimulate_SeedsKeepAllPromisesAndReachEverything(t *testing.T) {
 		{"crashes", sum.World.Crashes}, {"losses of power", sum.World.PowerLosses}, {"pauses", sum.World.Pauses},
 		{"crashes in the middle of disk work", sum.World.CrashedInDiskWork}, {"torn writes", sum.World.TornWrites},
 		{"lost writes", sum.World.LostWrites}, {"undone names", sum.World.UndoneNames}, {"full disks", sum.World.DiskFull},
-		{"looks at files of values under load", sum.Counts.SpaceLooks},
+		{"looks at files of values under load", sum.Counts.SpaceChecks},
 		{"failed syncs", sum.World.FailedSyncs}, {"lost messages", sum.World.Lost}, {"repeated messages", sum.World.Repeated},
 		{"calls that share a turn", sum.World.JoinedTurns},
 		{"partitions", sum.Counts.Partitions}, {"graceful stops", sum.Counts.Stops},
 		{"starts refused for damage after a loss of power at rest", sum.Counts.AtRest},
-		{"starts in spite of damage, with nothing lost", sum.Counts.Stood},
+		{"starts in spite of damage, with nothing lost", sum.Counts.StartedDespiteDamage},
 		{"followers sent old entries of the log", sum.Counts.LogsSent},
 		{"members away under load", sum.Counts.Lags}, {"members away under load that needed a snapshot", sum.Counts.LagSnapshots},
 		{"changes of leader", sum.Counts.Leaders}, {"unknown outcomes", sum.Counts.Unknown}, {"refused requests", sum.Counts.Refused},
-		{"requests judged", sum.Counts.Judged}, {"events told to watchers", sum.Counts.Told},
+		{"requests judged", sum.Counts.Judged}, {"events told to watchers", sum.Counts.WatchEvents},
 		{"renewals of leases", sum.Counts.Renewed},
-		{"calls as bytes", sum.Counts.Posts}, {"calls whose connection was lost", sum.Counts.PostsLost},
-		{"streams as bytes", sum.Counts.ByteStreams}, {"connections that members have ended in good order", sum.Counts.Goodbyes},
-		{"late first starts", sum.Counts.Late}, {"lost disks", sum.Counts.Wiped}, {"members refused for an empty disk", sum.Counts.Barred},
-		{"members that began anew", sum.Counts.LetIn},
+		{"calls as bytes", sum.Counts.HTTP2Calls}, {"calls whose connection was lost", sum.Counts.HTTP2CallsLost},
+		{"streams as bytes", sum.Counts.ByteStreams}, {"connections that members have ended in good order", sum.Counts.GoAways},
+		{"late first starts", sum.Counts.Late}, {"lost disks", sum.Counts.Wiped}, {"members refused for an empty disk", sum.Counts.WipedRefused},
+		{"members that began anew", sum.Counts.WipedAdmitted},
 		{"responses with several revisions", sum.Counts.Packs}, {"fragments with several revisions", sum.Counts.PackFragments},
-		{"watches that a compaction overtook in the midst", sum.Counts.OvertakenWithin},
-		{"bits that flipped on disks", sum.Counts.Rotten}, {"sectors that could not be read", sum.Counts.Unreadable},
+		{"watches that a compaction overtook in the midst", sum.Counts.WatchesCompactedInCatchUp},
+		{"bits that flipped on disks", sum.Counts.BitFlips}, {"sectors that could not be read", sum.Counts.Unreadable},
 		{"writes that missed their place", sum.World.Misdirected}, {"defects met by running members", sum.World.DefectsMet},
 		{"starts refused for defects", sum.Counts.DefectsRefused}, {"messages with flipped bits", sum.World.Garbled},
 		{"messages that came long after, or to another member", sum.World.Strays},
-		{"floods", sum.Counts.Floods}, {"leaders killed in calm times", sum.Counts.Failovers},
-		{"sequels", sum.Counts.Sequels},
-		{"moves", sum.Counts.Moves},
+		{"floods", sum.Counts.Floods}, {"leaders killed without faults", sum.Counts.Failovers},
+		{"sequels", sum.Counts.Successors},
+		{"moves", sum.Counts.Migrations},
 		{"second histories", sum.Counts.SecondHistories},
-		{"clusters that went on from their last member", sum.Counts.LastOnes}, {"states that were wound back", sum.Counts.WoundBack},
+		{"clusters that went on from their last member", sum.Counts.LastMemberRecoveries}, {"point-in-time recoveries", sum.Counts.PointInTimeRecoveries},
 		{"states that were saved from a damaged log", sum.Counts.Salvaged},
-		{"ranges in several chunks", sum.Counts.Chunks}, {"backups", sum.Counts.Backups}, {"alarms", sum.Counts.Alarms}, {"alarms for corruption", sum.Counts.Doubts}, {"seconds of calm", sum.Counts.Calm}, {"locks", sum.Counts.Locked}, {"elections won", sum.Counts.Elected},
+		{"ranges in several chunks", sum.Counts.Chunks}, {"backups", sum.Counts.Backups}, {"alarms", sum.Counts.Alarms}, {"alarms for corruption", sum.Counts.CorruptAlarms}, {"fault-free seconds", sum.Counts.FaultFree}, {"locks", sum.Counts.Locked}, {"elections won", sum.Counts.Elected},
 	} {
 		if want.n == 0 {
 			t.Errorf("no seed had any %s: a part of the simulator has stopped doing its work", want.what)
 		}
 	}
-	for _, name := range sum.NeverStruck() {
+	for _, name := range sum.NeverInjected() {
 		t.Errorf("no seed had any fault of the kind %q", name)
 	}
 	const fewest = 8

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -27,7 +27,7 @@ import (
 //	stuck                the members have to agree, and can't
 //	tells leases         what members have believed of leases' times since the cluster began
 //	tells watches        what they have done for watches
-//	story                the promises are judged, and the failure is told. Times are cut to tenths of seconds.
+//	story                the invariants are checked, and the failure is told. Times are cut to tenths of seconds.
 //
 // After a change that is meant: go test ./sim -run TestStories -rewrite
 func TestStories(t *testing.T) {
@@ -43,7 +43,7 @@ func TestStories(t *testing.T) {
 				return "ok"
 			case "panic":
 				s.r.Guarded(func() {
-					s.r.Seats[0].Host.Do(0, world.Fault, func() { panic("something that can't be") })
+					s.r.Replicas[0].Host.Do(0, world.Fault, func() { panic("something that can't be") })
 					s.r.Advance(s.r.World.Now()+1e9, nil)
 				})
 				return "ok"
@@ -51,7 +51,7 @@ func TestStories(t *testing.T) {
 				s.r.Failf("a test", "%s", d.Input)
 				return "ok"
 			case "kill":
-				x, _ := s.r.SeatOf(d.CmdArgs[0].Key)
+				x, _ := s.r.ReplicaOf(d.CmdArgs[0].Key)
 				s.r.Story.Say("%s is killed", x.Name)
 				x.Crash(false)
 				return "ok"
@@ -72,7 +72,7 @@ func TestStories(t *testing.T) {
 func (s *script) mistell(d *datadriven.TestData) {
 	if len(d.CmdArgs) == 1 {
 		rec := s.r.Clients.Watches[len(s.r.Clients.Watches)-1]
-		rec.Told = append(rec.Told[:len(rec.Told)-2:len(rec.Told)-2], rec.Told[len(rec.Told)-1])
+		rec.Responses = append(rec.Responses[:len(rec.Responses)-2:len(rec.Responses)-2], rec.Responses[len(rec.Responses)-1])
 		return
 	}
 	var op, like int
@@ -85,7 +85,7 @@ func (s *script) mistell(d *datadriven.TestData) {
 // tells returns the lines of a kind that the story has.
 func (s *script) tells(kind story.Kind) string {
 	var b strings.Builder
-	s.r.Story.Finish(s.r.Checks.Truth)
+	s.r.Story.Finish(s.r.Checks.CommittedLog)
 	for _, l := range s.r.Story.Lines {
 		if l.Kind == kind {
 			b.WriteString(at(l.At) + l.Text + "\n")
@@ -110,12 +110,12 @@ var vague = []struct {
 func (s *script) story() string {
 	r := s.r
 	if r.Failure == nil {
-		r.Guarded(func() { r.Clients.Judge() })
+		r.Guarded(func() { r.Clients.CheckHistory() })
 	}
 	if r.Failure == nil {
 		s.t.Fatal("nothing is wrong")
 	}
-	told := "the promise of " + r.Failure.Promise + "\n" + r.Failure.String() + "\n" + s.narrator.Account()
+	told := "the invariant: " + r.Failure.Invariant + "\n" + r.Failure.String() + "\n" + s.reporter.Report()
 	s.r = nil
 	for _, v := range vague {
 		told = v.fine.ReplaceAllString(told, v.text)
@@ -132,9 +132,9 @@ func TestReplay_HasWhatTheRunWasMadeWith(t *testing.T) {
 
 func TestNamed_PutsNamesInThePlaceOfIDs(t *testing.T) {
 	r := scenario.New(setup.Setup{Members: 3, Drift: make([]int64, 3)}, nil, false)
-	id := uint64(r.Seats[1].Peer.ID)
-	v := linearizability.Broken("x", nil, "member %x says that %x leads, %d", id, id, id)
-	if got := r.Named(v.Story); got != "m1 says that m1 leads, m1" {
+	id := uint64(r.Replicas[1].Peer.ID)
+	v := linearizability.NewViolation("x", nil, "member %x says that %x leads, %d", id, id, id)
+	if got := r.Named(v.Message); got != "m1 says that m1 leads, m1" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/mark/suite"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/timeline"
+	"github.com/detcd/detcd/sim/report/timeline"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
 )
@@ -56,7 +56,7 @@ func TestTimeline_FitsAScreenAndChangesNothing(t *testing.T) {
 }
 
 func TestTimeline_ShowsTheStateAfterEachEvent(t *testing.T) {
-	p, err := ReadPlan(strings.NewReader("set Members 3\nset Trouble 30s\n" +
+	p, err := ReadPlan(strings.NewReader("set Members 3\nset FaultPhase 30s\n" +
 		"5s pause for=6s\n20s partition lone who=m1 for=2s\n"))
 	if err != nil {
 		t.Fatal(err)
@@ -77,10 +77,10 @@ func TestTimeline_EndsAtTheViolation(t *testing.T) {
 	r.timeline = timeline.Record(r.Clients)
 	r.runPhases()
 	op := slices.IndexFunc(r.Clients.History, func(o linearizability.Operation) bool {
-		return o.Outcome == linearizability.Answered
+		return o.Outcome == linearizability.Succeeded
 	})
-	r.Judging = true
-	r.Violated(linearizability.Broken("linearizability", []int{op}, "a stale read"))
+	r.Checking = true
+	r.Violated(linearizability.NewViolation("linearizability", []int{op}, "a stale read"))
 	got := r.timeline.Report("COMMAND")
 	at := time.Duration(r.Clients.History[op].Return)
 	wantInOrder(t, got, fmt.Sprintf(` %.1fs +-- INVARIANT VIOLATED`, at.Seconds()),

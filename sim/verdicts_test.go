@@ -7,19 +7,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/sim/counts"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/report/counts"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// A wrong excuse hides bugs, so each must stand in the table that the summary counts.
-func TestExcuses_AreExemptions(t *testing.T) {
+// A wrong exemption hides bugs, so each must stand in the table that the summary counts.
+func TestAllowedExits_AreExemptions(t *testing.T) {
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
-	for _, e := range scenario.New(setup.Draw(1, nil), nil, false).Excuses {
-		named := func(x verdict.Exemption) bool { return x.Name == e.Why }
+	for _, e := range scenario.New(setup.Draw(1, nil), nil, false).AllowedExits {
+		named := func(x verdict.Exemption) bool { return x.Name == e.Exemption }
 		if !slices.ContainsFunc(verdict.Exemptions, named) {
-			t.Errorf("sim/internal/verdict lacks the excuse %q", e.Why)
+			t.Errorf("sim/check/verdict lacks the exemption %q", e.Exemption)
 		}
 	}
 }

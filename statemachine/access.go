@@ -7,16 +7,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// Certified is the AuthRevision of a caller whose credentials, such as a certificate, do not expire
+// CertAuthRevision is the AuthRevision of a caller whose credentials, such as a certificate, do not expire
 // with a change of users or roles.
-const Certified = math.MaxUint64
+const CertAuthRevision = math.MaxUint64
 
-// Itself is the caller of a member's own requests, such as a lease expiry. It has all permissions.
-var Itself = Caller{AuthRevision: Certified}
+// MemberCaller is the caller of a member's own requests, such as a lease expiry. It has all permissions.
+var MemberCaller = logentry.Caller{AuthRevision: CertAuthRevision}
 
 // Access checks a caller's permissions in one state. Its errors are etcd's: ErrGRPCUserEmpty for an
 // anonymous caller, ErrGRPCInvalidAuthToken for stale credentials, and ErrGRPCPermissionDenied. All
@@ -30,13 +31,13 @@ type Access struct {
 }
 
 // Access returns a caller's permissions in this view, which must stay pinned.
-func (v *View) Access(caller Caller) Access { return newAccess(&v.head, &v.tables, caller) }
+func (v *View) Access(caller logentry.Caller) Access { return newAccess(&v.head, &v.tables, caller) }
 
 var markStaleCredentials = mark.Rare(
 	"a caller's credentials predate a password change, or its user is deleted")
 
-func newAccess(h *head, t *tables, caller Caller) Access {
-	a := Access{tables: t, user: caller.User, unrestricted: !h.auth.enabled || caller == Itself}
+func newAccess(h *head, t *tables, caller logentry.Caller) Access {
+	a := Access{tables: t, user: caller.User, unrestricted: !h.auth.enabled || caller == MemberCaller}
 	if a.unrestricted {
 		return a
 	}
@@ -46,7 +47,7 @@ func newAccess(h *head, t *tables, caller Caller) Access {
 	}
 	u, exists := t.users.Get(user{name: caller.User})
 	switch {
-	case !exists && caller.AuthRevision == Certified:
+	case !exists && caller.AuthRevision == CertAuthRevision:
 		a.err = rpctypes.ErrGRPCPermissionDenied
 	case !exists, caller.AuthRevision < u.minRevision, caller.AuthRevision < h.auth.minRevision:
 		markStaleCredentials.Hit()
@@ -86,7 +87,7 @@ func coveredEnd[K string | []byte](a Access, ranges rangeSelector, key K) (end s
 		if !exists { // the root role need not exist
 			continue
 		}
-		switch rangeEnd, ok := auth.Reach(ranges(r.grants), key); {
+		switch rangeEnd, ok := auth.EndOf(ranges(r.grants), key); {
 		case ok && rangeEnd == "":
 			return "", true
 		case ok && rangeEnd > end:
@@ -139,7 +140,7 @@ func (a Access) SeeLeases() error {
 		return a.err
 	}
 	covered := true
-	a.tables.leases.Scan(func(l Lease) bool {
+	a.tables.leases.Scan(func(l logentry.Lease) bool {
 		covered = a.coversLeaseKeys((*grants).reads, l.ID)
 		return covered
 	})

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // guarded is a state with authentication on. The user alice may read and write the keys that begin with a, and read those that begin with r; she has the password that her hash says.
@@ -25,7 +26,7 @@ func newGuarded(t *testing.T) *guarded {
 	g := &guarded{t: t, m: New()}
 	g.index++
 	g.sequence++
-	g.m.Apply(g.index, 1, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: g.sequence}, Raise: format.Users}, true)
+	g.m.Apply(g.index, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: g.sequence}, Raise: format.Users}, true)
 	permission := func(kind authpb.Permission_Type, key, end string) *pb.AuthRoleGrantPermissionRequest {
 		return &pb.AuthRoleGrantPermissionRequest{Name: "some", Perm: &authpb.Permission{PermType: kind, Key: []byte(key), RangeEnd: []byte(end)}}
 	}
@@ -43,7 +44,7 @@ func newGuarded(t *testing.T) *guarded {
 		{Put: &pb.PutRequest{Key: []byte("secret"), Lease: 2}},
 		{AuthEnable: &pb.AuthEnableRequest{}},
 	} {
-		if err := g.apply(Caller{}, r); err != nil {
+		if err := g.apply(logentry.Caller{}, r); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -51,12 +52,12 @@ func newGuarded(t *testing.T) *guarded {
 }
 
 // apply applies a request of a caller's, through the bytes of the log.
-func (g *guarded) apply(who Caller, r *pb.InternalRaftRequest) error {
+func (g *guarded) apply(who logentry.Caller, r *pb.InternalRaftRequest) error {
 	g.t.Helper()
 	who.Sign(r)
 	g.index++
 	g.sequence++
-	e, err := Decode(NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: g.sequence}, []*pb.InternalRaftRequest{r}).Encode(g.m.Format()), format.Newest)
+	e, err := logentry.Decode(logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: g.sequence}, []*pb.InternalRaftRequest{r}).Encode(g.m.Format()), format.Newest)
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -65,7 +66,9 @@ func (g *guarded) apply(who Caller, r *pb.InternalRaftRequest) error {
 }
 
 // now is a caller who has just proved that it is a user.
-func (g *guarded) now(user string) Caller { return Caller{User: user, AuthRevision: g.m.auth.revision} }
+func (g *guarded) now(user string) logentry.Caller {
+	return logentry.Caller{User: user, AuthRevision: g.m.auth.revision}
+}
 
 func (g *guarded) txn(ops ...*pb.RequestOp) error {
 	return g.apply(g.now("alice"), &pb.InternalRaftRequest{Txn: &pb.TxnRequest{Success: ops}})
@@ -92,11 +95,11 @@ func allowed(t *testing.T, what string, err error) {
 // What only members ask for is nobody's to refuse: one that has just begun writes it in an older format, and then it comes without a caller.
 func TestAccess_OfAMemberThatBegins(t *testing.T) {
 	g := newGuarded(t)
-	allowed(t, "the cluster version", g.apply(Caller{}, &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: "3.7.0"}}))
-	allowed(t, "a member's name", g.apply(Caller{}, &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
+	allowed(t, "the cluster version", g.apply(logentry.Caller{}, &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: "3.7.0"}}))
+	allowed(t, "a member's name", g.apply(logentry.Caller{}, &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
 		Member_ID: 1, MemberAttributes: &membershippb.Attributes{Name: "one"},
 	}}))
-	if err := g.apply(Caller{}, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("a1")}}); !errors.Is(err, rpctypes.ErrGRPCUserEmpty) {
+	if err := g.apply(logentry.Caller{}, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("a1")}}); !errors.Is(err, rpctypes.ErrGRPCUserEmpty) {
 		t.Errorf("a put by nobody: %v", err)
 	}
 }
@@ -191,15 +194,15 @@ func TestAccess_IsJudgedAtItsPlaceInTheLog(t *testing.T) {
 // What members do by themselves needs no user.
 func TestAccess_OfAMemberItself(t *testing.T) {
 	g := newGuarded(t)
-	allowed(t, "the end of a lease", g.apply(Itself, &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: 2}}))
+	allowed(t, "the end of a lease", g.apply(MemberCaller, &pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: 2}}))
 	for _, c := range []struct { // the one that is allowed comes last: from then on there is a member, and only members change anything
-		who  Caller
+		who  logentry.Caller
 		want error
-	}{{Caller{}, rpctypes.ErrGRPCUserEmpty}, {g.now("alice"), rpctypes.ErrGRPCPermissionDenied}, {Itself, nil}} {
+	}{{logentry.Caller{}, rpctypes.ErrGRPCUserEmpty}, {g.now("alice"), rpctypes.ErrGRPCPermissionDenied}, {MemberCaller, nil}} {
 		g.index++
 		g.sequence++
-		change := &MemberChange{Kind: AddLearner, Member: MemberInfo{ID: 9, PeerURLs: []string{"http://a:1"}}, By: c.who}
-		e, err := Decode(NewChange(Origin{Proposer: 1, Incarnation: 1, Sequence: g.sequence}, change, g.m.Format()).Encode(g.m.Format()), format.Newest)
+		change := &logentry.MemberChange{Kind: logentry.AddLearner, Member: logentry.MemberInfo{ID: 9, PeerURLs: []string{"http://a:1"}}, By: c.who}
+		e, err := logentry.Decode(logentry.NewChange(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: g.sequence}, change, g.m.Format()).Encode(g.m.Format()), format.Newest)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // agingMachine is a machine whose replaced values may leave the memory.
@@ -22,13 +23,13 @@ type agingMachine struct {
 
 func newAgingMachine(t rapid.TB) *agingMachine {
 	g := &agingMachine{grown: grown{t: t, m: New()}}
-	g.m.KeepOutside(g.outside())
+	g.m.SetExternal(g.outside())
 	g.m.setFormat(format.Newest)
 	return g
 }
 
-func (g *agingMachine) outside() Outside {
-	return Outside{From: 1 << 20, AgingFrom: 1, Files: &g.files}
+func (g *agingMachine) outside() store.External {
+	return store.External{From: 1 << 20, AgingFrom: 1, Files: &g.files}
 }
 
 // write does what a member's lane does with aging values. done tells the machine; nil: there were
@@ -42,9 +43,9 @@ func (g *agingMachine) write(keep int64) (done func()) {
 	return func() { g.m.Aged(found, pieces) }
 }
 
-func (f *memoryFiles) writeAging(found *Aging) (pieces []Piece, _ error) {
+func (f *memoryFiles) writeAging(found *store.Aging) (pieces []store.Extent, _ error) {
 	for _, kv := range found.KeyValues() {
-		pieces = append(pieces, Piece{File: 1, Offset: int64(len(f.kvs)), Bytes: 1})
+		pieces = append(pieces, store.Extent{File: 1, Offset: int64(len(f.kvs)), Bytes: 1})
 		f.kvs = append(f.kvs, bytes.Clone(kv))
 	}
 	return pieces, nil
@@ -108,8 +109,8 @@ func TestAging_SlotsAreUsedAgain(t *testing.T) {
 	if slots := g.m.store.Stats().Slots; slots > puts+384 || g.m.HasAged() {
 		t.Errorf("there are %d slots for %d values", slots, puts)
 	}
-	if !g.m.store.AllInMemory() || g.m.ValuesOutside() != 0 || g.m.ValuesInFiles() != 0 {
-		t.Errorf("values of %d bytes are left, %d in files", g.m.ValuesOutside(), g.m.ValuesInFiles())
+	if !g.m.store.AllInMemory() || g.m.ExternalValues() != 0 || g.m.ValuesInFiles() != 0 {
+		t.Errorf("values of %d bytes are left, %d in files", g.m.ExternalValues(), g.m.ValuesInFiles())
 	}
 }
 
@@ -119,7 +120,7 @@ func TestAging_StaysBriefAfterAStart(t *testing.T) {
 	g.overwrite(2000)
 	g.age(0)
 	r := g.m.Publish().Snapshot()
-	r.Naming = true
+	r.ReferenceFiles = true
 	data, err := io.ReadAll(r)
 	if err := errors.Join(err, r.Close()); err != nil || len(data) > len(g.snapshot())/3 {
 		t.Fatalf("a snapshot of %d bytes: %v", len(data), err)
@@ -139,8 +140,8 @@ func TestAging_WhileASnapshotIsRead(t *testing.T) {
 	g.overwrite(5000)
 	data, o := g.snapshot(), g.outside()
 	o.History = 100 << 10
-	full := func(*Aging) ([]Piece, error) { return nil, nil }
-	for i, write := range []func(*Aging) ([]Piece, error){g.files.writeAging, full} {
+	full := func(*store.Aging) ([]store.Extent, error) { return nil, nil }
+	for i, write := range []func(*store.Aging) ([]store.Extent, error){g.files.writeAging, full} {
 		o.WriteAging = write
 		m, err := RestoreWith(bytes.NewReader(data), format.Newest, o)
 		if err != nil || historyHash(t, m.Published()) != historyHash(t, g.m.Published()) {
@@ -151,7 +152,7 @@ func TestAging_WhileASnapshotIsRead(t *testing.T) {
 		}
 	}
 	failure := errors.New("the disk fails")
-	o.WriteAging = func(*Aging) ([]Piece, error) { return nil, failure }
+	o.WriteAging = func(*store.Aging) ([]store.Extent, error) { return nil, failure }
 	if _, err := RestoreWith(bytes.NewReader(data), format.Newest, o); !errors.Is(err, failure) {
 		t.Errorf("the error is %v", err)
 	}
@@ -233,8 +234,8 @@ func TestAging_ChangesNothingThatCanBeRead(t *testing.T) {
 		g.compact(g.m.Revision())
 		g.put("last", "")
 		g.compact(g.m.Revision())
-		if g.settle(100); g.m.ValuesOutside() != 0 || g.m.store.Stats().BlockBytes > 64<<10 {
-			t.Fatalf("%d bytes outside, %d inside", g.m.ValuesOutside(), g.m.store.Stats().BlockBytes)
+		if g.settle(100); g.m.ExternalValues() != 0 || g.m.store.Stats().BlockBytes > 64<<10 {
+			t.Fatalf("%d bytes outside, %d inside", g.m.ExternalValues(), g.m.store.Stats().BlockBytes)
 		}
 	})
 }

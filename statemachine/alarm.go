@@ -4,14 +4,15 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // alarm is one raised alarm.
 type alarm struct {
 	kind    pb.AlarmType
-	member  MemberID
+	member  logentry.MemberID
 	reserve reserve
 }
 
@@ -57,12 +58,12 @@ func alarmMembers(alarms []alarm, kind pb.AlarmType) (list []*pb.AlarmMember) {
 }
 
 // Corrupt reports whether a CORRUPT alarm names this member.
-func (m *Machine) Corrupt(member MemberID) bool {
+func (m *Machine) Corrupt(member logentry.MemberID) bool {
 	return m.alarms.Len() > 0 && m.alarms.Has(alarm{kind: pb.AlarmType_CORRUPT, member: member})
 }
 
 // CorruptMembers returns the members that CORRUPT alarms name; 0 means the whole cluster.
-func (m *Machine) CorruptMembers() (members []MemberID) {
+func (m *Machine) CorruptMembers() (members []logentry.MemberID) {
 	if m.alarms.Len() == 0 {
 		return nil
 	}
@@ -106,7 +107,7 @@ func (m *Machine) checkAlarms(r *pb.InternalRaftRequest) error {
 			return rpctypes.ErrGRPCCorrupt
 		}
 	}
-	if m.noSpaceWithoutReserve() && (r.Put != nil || r.LeaseGrant != nil || r.Txn != nil && TxnHasPut(r.Txn)) {
+	if m.noSpaceWithoutReserve() && (r.Put != nil || r.LeaseGrant != nil || r.Txn != nil && logentry.TxnHasPut(r.Txn)) {
 		markNoSpace.Hit()
 		return rpctypes.ErrGRPCNoSpace
 	}

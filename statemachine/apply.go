@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/entry"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -24,20 +24,20 @@ var errUnknownRequest = status.Error(codes.Unimplemented, "etcdserver: unknown r
 func (m *Machine) ApplyNothing(index, term uint64) { m.advance(index, term) }
 
 var markFormatMismatch = mark.Staged(
-	"an envelope has no effect: its format version is too new, or its upgrade is a repeat")
+	"a proposal has no effect: its format version is too new, or its upgrade is a repeat")
 
-// Apply applies a committed envelope: its requests in order, or its single change, such as a
+// Apply applies a committed proposal: its requests in order, or its single change, such as a
 // membership change or a format upgrade. It returns one result per request, or one for the change.
 // Without wantResults, requests have no results, but the same effects.
 //
-// fresh is false, and the envelope has no effect, if it is a duplicate, comes from an old
+// fresh is false, and the proposal has no effect, if it is a duplicate, comes from an old
 // incarnation or a non-member, or the cluster's format version does not allow it.
-func (m *Machine) Apply(index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
-	return m.applyEnvelope(math.MaxInt64, index, term, e, wantResults)
+func (m *Machine) Apply(index, term uint64, e *logentry.Proposal, wantResults bool) (results []Result, fresh bool) {
+	return m.applyProposal(math.MaxInt64, index, term, e, wantResults)
 }
 
-// applyEnvelope is like Apply, but skips the remaining requests once maxRevision is reached.
-func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelope, wantResults bool) (results []Result, fresh bool) {
+// applyProposal is like Apply, but skips the remaining requests once maxRevision is reached.
+func (m *Machine) applyProposal(maxRevision int64, index, term uint64, e *logentry.Proposal, wantResults bool) (results []Result, fresh bool) {
 	m.advance(index, term)
 	m.valueErr = nil
 	m.conflicts = nil
@@ -51,7 +51,7 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 		return nil, false
 	}
 	if e.Note != nil {
-		m.applyShipNote(e.Note, e.UnixMs)
+		m.applyBackupNote(e.Note, e.UnixMs)
 		return []Result{{Response: &pb.EmptyResponse{}}}, true
 	}
 	m.recordWritten(e.UnixMs)
@@ -60,7 +60,7 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 		m.setFormat(e.Raise)
 		return []Result{{Response: &pb.EmptyResponse{}}}, true
 	case e.Change != nil:
-		if err := m.access(entry.NewCallerCursor(e).Next()).Admin(); err != nil {
+		if err := m.access(logentry.NewCallerCursor(e).Next()).Admin(); err != nil {
 			return []Result{{Err: err}}, true
 		}
 		return []Result{m.applyMemberChange(e.Change)}, true
@@ -68,7 +68,7 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 	if wantResults {
 		results = make([]Result, len(e.Requests))
 	}
-	callers := entry.NewCallerCursor(e)
+	callers := logentry.NewCallerCursor(e)
 	for i, r := range e.Requests {
 		if m.Revision() >= maxRevision {
 			markWithinEntry.Hit()
@@ -78,8 +78,8 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 			m.setAuthor(e, callers)
 		}
 		caller := callers.Next()
-		resp, err := m.apply(r, entry.LocalReadSet(e, r), caller, wantResults)
-		if err == ErrPutOff {
+		resp, err := m.apply(r, logentry.LocalReadSet(e, r), caller, wantResults)
+		if err == ErrDeferred {
 			m.conflicts = append(m.conflicts, i)
 		}
 		if wantResults && err != nil {
@@ -91,10 +91,10 @@ func (m *Machine) applyEnvelope(maxRevision int64, index, term uint64, e *Envelo
 	return results, true
 }
 
-// PutOff returns the indexes of the last envelope's requests that were aborted with ErrPutOff.
-func (m *Machine) PutOff() []int { return m.conflicts }
+// Deferred returns the indexes of the last proposal's requests that were aborted with ErrDeferred.
+func (m *Machine) Deferred() []int { return m.conflicts }
 
-// Undecided returns the ValueError of an unreadable value that the last envelope needed for a
+// Undecided returns the ValueError of an unreadable value that the last proposal needed for a
 // request without a read set, or nil. That request's effect is unknown, so the machine is unusable.
 // ReadAhead detects this in advance.
 func (m *Machine) Undecided() error { return m.valueErr }
@@ -102,11 +102,11 @@ func (m *Machine) Undecided() error { return m.valueErr }
 var markDeniedAtApply = mark.Rare("a request is denied permission at apply time")
 
 // access returns a caller's permissions in the current state.
-func (m *Machine) access(caller Caller) Access { return newAccess(&m.head, &m.tables, caller) }
+func (m *Machine) access(caller logentry.Caller) Access { return newAccess(&m.head, &m.tables, caller) }
 
 // apply applies one request. Without wantResponse it may return nil.
 func (m *Machine) apply(
-	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, caller Caller, wantResponse bool,
+	r *pb.InternalRaftRequest, localReadSet *logentry.ReadSet, caller logentry.Caller, wantResponse bool,
 ) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest
@@ -123,7 +123,7 @@ func (m *Machine) apply(
 		}
 	}
 	switch {
-	case m.following.Phase.Follows() && BelongsToSource(r):
+	case m.following.Phase.Follows() && logentry.BelongsToSource(r):
 		return nil, m.following.RefusesWrites()
 	case r.Put != nil && !r.Put.IgnoreValue:
 		return m.applyPut(&evaluator{Reader: m.keys.Reader()}, r.Put, wantResponse)
@@ -153,10 +153,10 @@ func (m *Machine) apply(
 // applyDependent applies a request whose effect may depend on values. localReadSet is the result of
 // ReadAhead, or nil.
 func (m *Machine) applyDependent(
-	r *pb.InternalRaftRequest, localReadSet *entry.ReadSet, wantResponse bool,
+	r *pb.InternalRaftRequest, localReadSet *logentry.ReadSet, wantResponse bool,
 ) (resp proto.Message, err error) {
 	eval := evaluator{Reader: m.keys.Reader(), copies: &m.copies}
-	eval.readSet, err = entry.DecodeReadSet(r)
+	eval.readSet, err = logentry.DecodeReadSet(r)
 	if err != nil {
 		return nil, errUnknownRequest
 	}
@@ -166,9 +166,9 @@ func (m *Machine) applyDependent(
 	} else {
 		resp, err = m.txn(eval, r.Txn, wantResponse)
 	}
-	if _, unreadable := err.(*ValueError); unreadable {
+	if _, unreadable := err.(*store.ValueError); unreadable {
 		m.valueErr = err
-	} else if err == ErrPutOff {
+	} else if err == ErrDeferred {
 		m.markHotKeys(r, eval.readSet)
 	}
 	return resp, err
@@ -208,7 +208,7 @@ func (m *Machine) applyOther(r *pb.InternalRaftRequest) (proto.Message, error) {
 	case r.DowngradeVersionTest != nil:
 		return &pb.EmptyResponse{}, nil
 	}
-	if f := FollowOf(r); f != nil && m.format >= format.Shadows {
+	if f := logentry.FollowOf(r); f != nil && m.format >= format.Shadows {
 		return &pb.EmptyResponse{}, m.applyFollow(f)
 	}
 	return m.applyAuth(r)
@@ -303,17 +303,17 @@ var markWithinEntry = mark.Rare("replay to a revision stops in the middle of an 
 
 // ApplyUntil is like Apply, but skips the remaining requests once the state reaches revision. It
 // requires Revision() <= revision.
-func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *Envelope) {
-	m.applyEnvelope(revision, index, term, e, false)
+func (m *Machine) ApplyUntil(revision int64, index, term uint64, e *logentry.Proposal) {
+	m.applyProposal(revision, index, term, e, false)
 }
 
-// setAuthor sets the author of the writes of the envelope's next request.
-func (m *Machine) setAuthor(e *Envelope, callers *entry.CallerCursor) {
+// setAuthor sets the author of the writes of the proposal's next request.
+func (m *Machine) setAuthor(e *logentry.Proposal, callers *logentry.CallerCursor) {
 	if e.UnixMs == 0 || m.format < format.Authors {
 		m.keys.SetAuthor(nil)
 		return
 	}
-	a := Author{UnixMs: e.UnixMs}
+	a := store.Author{UnixMs: e.UnixMs}
 	a.User, a.Address = callers.Peek()
 	m.keys.SetAuthor(&a)
 }

@@ -10,10 +10,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/auth"
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // RootName names the user that must exist to enable authentication, and the role with all
@@ -130,7 +131,7 @@ var markAuthTooEarly = mark.Staged(
 
 // applyAuth applies a request about users and roles.
 func (m *Machine) applyAuth(r *pb.InternalRaftRequest) (proto.Message, error) {
-	if m.format < format.Users && IsAuth(r) {
+	if m.format < format.Users && logentry.IsAuth(r) {
 		markAuthTooEarly.Hit()
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	}

@@ -11,14 +11,17 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/inspect"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // signed applies a request as somebody's.
-func (g *grown) signed(r *pb.InternalRaftRequest, a Author) {
+func (g *grown) signed(r *pb.InternalRaftRequest, a store.Author) {
 	g.t.Helper()
 	index, _ := g.m.Applied()
-	g.m.Apply(index+1, 1, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, UnixMs: a.UnixMs,
-		Callers: []CallerRun{{Requests: 1, Caller: Caller{User: a.User}, Address: a.Address}}, Requests: []*pb.InternalRaftRequest{r}}, false)
+	g.m.Apply(index+1, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, UnixMs: a.UnixMs,
+		Callers: []logentry.CallerRun{{Requests: 1, Caller: logentry.Caller{User: a.User}, Address: a.Address}}, Requests: []*pb.InternalRaftRequest{r}}, false)
 }
 
 // An author stays with its version: whatever its size, beside links, where the value lies outside, when
@@ -27,15 +30,15 @@ func TestAuthor_StaysWithItsVersion(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		g := &grown{t: t, m: New()}
 		if rapid.Bool().Draw(t, "values outside") {
-			g.m.KeepOutside(Outside{From: 700})
+			g.m.SetExternal(store.External{From: 700})
 		}
 		g.m.setFormat(format.Authors)
-		wrote := map[int64]*Author{}
+		wrote := map[int64]*store.Author{}
 		look := func(m *Machine) {
 			t.Helper()
 			v := m.Publish()
 			for i := range 12 {
-				past, more, err := v.Past(PastQuery{Key: fmt.Append(nil, "/k/", i), Most: 1e6, Bytes: 1 << 30})
+				past, more, err := v.KeyHistory(inspect.HistoryQuery{Key: fmt.Append(nil, "/k/", i), Limit: 1e6, Bytes: 1 << 30})
 				if err != nil || more {
 					t.Fatal(err)
 				}
@@ -54,9 +57,9 @@ func TestAuthor_StaysWithItsVersion(t *testing.T) {
 				if rapid.IntRange(0, 9).Draw(t, "deletes") == 0 {
 					r = &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte(key)}}
 				}
-				var by *Author
+				var by *store.Author
 				if rapid.IntRange(0, 4).Draw(t, "unknown") > 0 {
-					by = &Author{UnixMs: 1000 * rapid.Int64Range(1, 1<<32-1).Draw(t, "time"), User: rapid.SampledFrom([]string{"", "ann", "somebody.example"}).Draw(t, "user"),
+					by = &store.Author{UnixMs: 1000 * rapid.Int64Range(1, 1<<32-1).Draw(t, "time"), User: rapid.SampledFrom([]string{"", "ann", "somebody.example"}).Draw(t, "user"),
 						Address: rapid.SampledFrom([]string{"", "127.0.0.1", "fd00::/64", "@"}).Draw(t, "address")}
 				}
 				before := g.m.Revision()
@@ -91,8 +94,8 @@ func TestAuthor_StaysWithItsVersion(t *testing.T) {
 func TestAuthor_IsUnknownBeforeItsFormat(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	g.m.setFormat(format.Reserve)
-	g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}}, Author{User: "ann", UnixMs: 10})
-	if past, _, err := g.m.Publish().Past(PastQuery{Key: []byte("k"), Most: 1}); err != nil || len(past) != 1 || past[0].Author != nil {
+	g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}}, store.Author{User: "ann", UnixMs: 10})
+	if past, _, err := g.m.Publish().KeyHistory(inspect.HistoryQuery{Key: []byte("k"), Limit: 1}); err != nil || len(past) != 1 || past[0].Author != nil {
 		t.Errorf("%+v, %v", past, err)
 	}
 }
@@ -102,8 +105,8 @@ func TestSnapshot_FormatEightStays(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	g.put("pod", "1")
 	g.m.setFormat(format.Authors)
-	g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("pod"), Value: []byte("2")}}, Author{User: "ann", Address: "192.0.2.1", UnixMs: 1_766_000_000_120})
-	g.signed(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("pod")}}, Author{Address: "fd00::/64", UnixMs: 1_766_000_000_990})
+	g.signed(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("pod"), Value: []byte("2")}}, store.Author{User: "ann", Address: "192.0.2.1", UnixMs: 1_766_000_000_120})
+	g.signed(&pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("pod")}}, store.Author{Address: "fd00::/64", UnixMs: 1_766_000_000_990})
 	const file = "testdata/snapshot-8.bin"
 	if flag.Lookup("rewrite").Value.String() == "true" {
 		if err := os.WriteFile(file, g.snapshot(), 0o644); err != nil {
@@ -127,7 +130,7 @@ func TestSnapshot_FormatEightStays(t *testing.T) {
 // An author of whom there is only an address takes one word of a block.
 func TestCost_BytesOfAnAuthor(t *testing.T) {
 	const keys = 8000
-	measure := func(a Author) (words int) {
+	measure := func(a store.Author) (words int) {
 		g := &grown{t: t, m: New()}
 		g.m.setFormat(format.Authors)
 		for i := range keys {
@@ -135,7 +138,7 @@ func TestCost_BytesOfAnAuthor(t *testing.T) {
 		}
 		return int(g.m.store.Stats().LiveBytes / 8)
 	}
-	without, with := measure(Author{}), measure(Author{UnixMs: 1_766_000_000_120, Address: "10.1.2.3"})
+	without, with := measure(store.Author{}), measure(store.Author{UnixMs: 1_766_000_000_120, Address: "10.1.2.3"})
 	if with-without != keys {
 		t.Errorf("%d authors take %d words", keys, with-without)
 	}

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/codec"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -19,12 +19,12 @@ type Builder struct {
 }
 
 // NewBuilder returns a builder that keeps all values inline.
-func NewBuilder() *Builder { return NewBuilderWith(Outside{}) }
+func NewBuilder() *Builder { return NewBuilderWith(store.External{}) }
 
 // NewBuilderWith returns a builder that stores external values as o configures.
-func NewBuilderWith(o Outside) *Builder {
+func NewBuilderWith(o store.External) *Builder {
 	b := &Builder{m: newMachine()}
-	b.m.KeepOutside(o)
+	b.m.SetExternal(o)
 	return b
 }
 

@@ -65,8 +65,8 @@ func (m *Machine) compactTo(revision int64) {
 }
 
 // Shrink synchronously does a member's background work, for a tool that applies entries. It removes
-// compacted versions, and passes excess values to Outside.Write. It invalidates earlier views. Its
-// error is that of Outside.Write or Outside.Fits.
+// compacted versions, and passes excess values to External.Write. It invalidates earlier views. Its
+// error is that of External.Write or External.Fits.
 func (m *Machine) Shrink() error {
 	if m.Compacting() {
 		m.removeCompacted()

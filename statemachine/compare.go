@@ -7,19 +7,19 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/entry"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // evaluator evaluates a request's compares, and finds its kept values: those that its puts with
-// ignore_value keep. With a read set it reads no large value, and its error is ErrPutOff. Without
+// ignore_value keep. With a read set it reads no large value, and its error is ErrDeferred. Without
 // one it reads them synchronously, and its error is a ValueError.
 type evaluator struct {
 	mvcc.Reader
-	readSet *entry.ReadSet
+	readSet *logentry.ReadSet
 	copies  *table.Table[valueCopy] // used with readSet
 }
 
@@ -80,12 +80,12 @@ func (e *evaluator) evalVersion(c *pb.Compare, v *store.Version) (bool, error) {
 	if c.GetTarget() != pb.Compare_VALUE {
 		return compareKV(c, v.Fields()), nil
 	}
-	if entry.IsEquality(c) && v.ValueSize() != len(c.GetValue()) {
+	if logentry.IsEquality(c) && v.ValueSize() != len(c.GetValue()) {
 		return c.GetResult() == pb.Compare_NOT_EQUAL, nil
 	}
-	if verdict := e.readSet.Verdict(c, v); verdict != entry.NotRead {
+	if verdict := e.readSet.Verdict(c, v); verdict != logentry.NotRead {
 		markUsedReadSet.Hit()
-		return verdict == entry.Pass, nil
+		return verdict == logentry.Pass, nil
 	}
 	value, err := e.value(v)
 	return err == nil && compareKV(c, store.KeyValue{Value: value}), err
@@ -114,7 +114,7 @@ func (e *evaluator) value(v *store.Version) ([]byte, error) {
 		markUsedHotCopy.Hit()
 		return c.value, nil
 	}
-	return nil, ErrPutOff
+	return nil, ErrDeferred
 }
 
 // compareKV evaluates c for one version. As in etcd, a target_union of the wrong kind counts as

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/statemachine/auth"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // CheckCopies compares the derived parts of the state with the keys and rows, and checks that

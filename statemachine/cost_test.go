@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // What a call takes is bounded here in figures that are the same on every machine. Whoever makes one worse raises the bound, and says why.
@@ -64,9 +66,9 @@ func TestCost_ObjectsOfAFiledValue(t *testing.T) {
 	}
 	before := objects()
 	found := g.m.Unwritten(0, 1<<30)
-	pieces := make([]Piece, len(found))
+	pieces := make([]store.Extent, len(found))
 	for i := range pieces {
-		pieces[i] = Piece{File: 1, Bytes: 40, Offset: int64(40 * i)}
+		pieces[i] = store.Extent{File: 1, Bytes: 40, Offset: int64(40 * i)}
 	}
 	g.m.Written(found, pieces)
 	// In memory, a value is two objects.
@@ -84,9 +86,9 @@ func TestCost_Allocations(t *testing.T) {
 	}
 	view := g.m.Publish()
 	put, index := &pb.PutRequest{Key: []byte("/k/500"), Value: []byte("another")}, uint64(1000)
-	envelope := &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1}, Requests: make([]*pb.InternalRaftRequest, 100)}
-	for i := range envelope.Requests {
-		envelope.Requests[i] = &pb.InternalRaftRequest{Put: put}
+	proposal := &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1}, Requests: make([]*pb.InternalRaftRequest, 100)}
+	for i := range proposal.Requests {
+		proposal.Requests[i] = &pb.InternalRaftRequest{Put: put}
 	}
 	one, all := &pb.RangeRequest{Key: []byte("/k/500")}, &pb.RangeRequest{Key: []byte("/k/"), RangeEnd: []byte("/k0"), Limit: 500}
 	answer := make([]byte, 0, 1<<20)
@@ -97,8 +99,8 @@ func TestCost_Allocations(t *testing.T) {
 	}{
 		{"a batch of 100 puts", 6, func() {
 			index++
-			envelope.Origin.Sequence = index
-			g.m.Apply(index, 1, envelope, false)
+			proposal.Origin.Sequence = index
+			g.m.Apply(index, 1, proposal, false)
 		}},
 		{"a read of one key", 1, func() {
 			r, _ := view.Range(one)
@@ -170,7 +172,7 @@ func TestCost_UsersOfARole(t *testing.T) {
 		same := allow("app/00000")
 		grant = testing.AllocsPerRun(20, func() { g.apply(same) })
 		g.m.auth.enabled = true
-		who := Caller{User: "u1", AuthRevision: g.m.auth.revision}
+		who := logentry.Caller{User: "u1", AuthRevision: g.m.auth.revision}
 		judged = testing.AllocsPerRun(20, func() {
 			if err := g.m.access(who).Read([]byte("app/00049"), nil); err != nil {
 				t.Error(err)

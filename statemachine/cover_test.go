@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"github.com/detcd/detcd/statemachine/auth"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // Keys and ends of up to two letters of a small alphabet: all that can lie beside, touch, or

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // memoryFiles are files of values that keep all they are given.
@@ -18,7 +19,7 @@ type memoryFiles struct {
 	reading func() error // unless nil, it takes the place of a read
 }
 
-func (f *memoryFiles) ReadPiece(at Piece, _ int, _ func() ([]byte, error)) ([]byte, error) {
+func (f *memoryFiles) ReadExtent(at store.Extent, _ int, _ func() ([]byte, error)) ([]byte, error) {
 	if f.reads++; f.lost {
 		return nil, errors.New("the file is lost")
 	}
@@ -31,9 +32,9 @@ func (f *memoryFiles) ReadPiece(at Piece, _ int, _ func() ([]byte, error)) ([]by
 // writeOut does what a member's lane does with values that are to leave the memory.
 func (f *memoryFiles) writeOut(m *Machine) {
 	found := m.Unwritten(0, 1<<30)
-	pieces := make([]Piece, len(found))
+	pieces := make([]store.Extent, len(found))
 	for i := range found {
-		pieces[i] = Piece{File: 1, Offset: int64(len(f.kvs)), Bytes: 1}
+		pieces[i] = store.Extent{File: 1, Offset: int64(len(f.kvs)), Bytes: 1}
 		f.kvs = append(f.kvs, found[i].KeyValue)
 	}
 	m.Written(found, pieces)
@@ -44,7 +45,7 @@ func (f *memoryFiles) writeOut(m *Machine) {
 func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	files := &memoryFiles{}
-	g.m.KeepOutside(Outside{From: 1024, Budget: 512 << 10, SmallFrom: 256, Files: files})
+	g.m.SetExternal(store.External{From: 1024, Budget: 512 << 10, SmallFrom: 256, Files: files})
 	g.m.setFormat(format.ValueFiles)
 	const keys = 5000
 	value := strings.Repeat("v", 300)
@@ -84,13 +85,13 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 func TestStore_AReadFollowsAValueThatMoves(t *testing.T) {
 	mark.Named("a value moves while it is being read from a value file").Expect(t)
 	g, files := &grown{t: t, m: New()}, &memoryFiles{}
-	g.m.KeepOutside(Outside{From: 1, Files: files})
+	g.m.SetExternal(store.External{From: 1, Files: files})
 	g.m.setFormat(format.ValueFiles)
 	g.put("k", "value")
 	files.writeOut(g.m)
 	files.reading = func() error {
 		files.reading = nil
-		g.m.Moved(g.m.Publish().Pieces(1), []Piece{{File: 2, Bytes: 1}})
+		g.m.Moved(g.m.Publish().Extents(1), []store.Extent{{File: 2, Bytes: 1}})
 		return errors.New("the file was removed")
 	}
 	kv, err := g.m.store.KeyValue(g.m.keys.Current([]byte("k")))

@@ -16,6 +16,8 @@ import (
 
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // batchOf frames bodies as the requests of a batch in format version 2.
@@ -33,7 +35,7 @@ func sameAsProto(t rapid.TB, body []byte) {
 	t.Helper()
 	var want pb.InternalRaftRequest
 	wantErr := proto.Unmarshal(body, &want)
-	got, err := statemachine.Decode(batchOf(body), format.Newest)
+	got, err := logentry.Decode(batchOf(body), format.Newest)
 	if (err == nil) != (wantErr == nil) {
 		t.Fatalf("%x: error %v, proto says %v", body, err, wantErr)
 	}
@@ -74,14 +76,14 @@ func fullMachine() *statemachine.Machine {
 	index := uint64(0)
 	next := func() uint64 { index++; return index }
 	for id := uint64(1); id <= 3; id++ {
-		m.Apply(next(), 1, &statemachine.Envelope{Change: &statemachine.MemberChange{Kind: statemachine.AddVoter,
-			Member: statemachine.MemberInfo{ID: id, PeerURLs: []string{"http://p" + string(rune('0'+id))}}}}, false)
+		m.Apply(next(), 1, &logentry.Proposal{Change: &logentry.MemberChange{Kind: logentry.AddVoter,
+			Member: logentry.MemberInfo{ID: id, PeerURLs: []string{"http://p" + string(rune('0'+id))}}}}, false)
 	}
-	m.Apply(next(), 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 2, Incarnation: 4, Sequence: 9},
-		Change: &statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 3}}}, false)
+	m.Apply(next(), 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 2, Incarnation: 4, Sequence: 9},
+		Change: &logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 3}}}, false)
 	apply := func(r *pb.InternalRaftRequest) {
 		i := next()
-		m.Apply(i, 2, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: i}, Requests: []*pb.InternalRaftRequest{r}}, false)
+		m.Apply(i, 2, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: i}, Requests: []*pb.InternalRaftRequest{r}}, false)
 	}
 	put := func(key, value string, lease int64) {
 		apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease}})
@@ -154,7 +156,7 @@ func TestRestore_BringsEverythingBack(t *testing.T) {
 func TestRestorer_TakesPiecesOfAnySize(t *testing.T) {
 	data := snapshotBytes(t, fullMachine())
 	for size := 1; size <= len(data); size++ {
-		r := statemachine.NewRestorer(format.Newest, statemachine.Outside{})
+		r := statemachine.NewRestorer(format.Newest, store.External{})
 		for piece := range slices.Chunk(bytes.Clone(data), size) {
 			if _, err := r.Write(piece); err != nil {
 				t.Fatalf("pieces of %d bytes: %v", size, err)
@@ -191,7 +193,7 @@ func TestRestore_RefusesEveryDamage(t *testing.T) {
 // A sender with corrupt memory computes a valid checksum over wrong data.
 func TestRestorer_SkipKeysRefusesWhatAFullRestoreWould(t *testing.T) {
 	skim := func(data []byte) error {
-		r := statemachine.NewRestorer(format.Newest, statemachine.Outside{})
+		r := statemachine.NewRestorer(format.Newest, store.External{})
 		r.SkipKeys = true
 		if _, err := r.Write(data); err != nil {
 			return err

@@ -10,8 +10,8 @@
 //   - the packages under internal implement log entries, tables, MVCC and searches;
 //   - statemachine/store holds the versions of keys, and the locations of their values;
 //   - node provides consensus and durability, and proposes NOSPACE alarms;
-//   - node/call validates requests with this package's Check functions before it proposes them;
-//   - node/lessor tracks lease deadlines, and node proposes a LeaseRevoke at expiry;
+//   - node/api/call validates requests with this package's Check functions before it proposes them;
+//   - node/lease tracks lease deadlines, and node proposes a LeaseRevoke at expiry;
 //   - node/watch reads a view's Events for the watchers.
 //
 // # Concurrency

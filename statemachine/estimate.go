@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // RangeWeight estimates the bytes that Range visits for r, from the current number of keys and
@@ -20,9 +20,9 @@ func (v *View) RangeWeight(r *pb.RangeRequest) int64 {
 	return v.size() / int64(v.Keys()) * keys
 }
 
-// Reach returns the number of stored values that a write may load, for its response or for
+// MaxValueLoads returns the number of stored values that a write may load, for its response or for
 // ignore_value. It uses only the request. If ranged is set, the number is unbounded.
-func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
+func MaxValueLoads(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 	values = sumValueReads(r, func(rng *pb.RangeRequest) int64 {
 		ranged = ranged || len(rng.GetRangeEnd()) > 0 && rng.GetLimit() != 1
 		return 1
@@ -30,8 +30,8 @@ func Reach(r *pb.InternalRaftRequest) (values int64, ranged bool) {
 	return values, ranged
 }
 
-// Weigh estimates the bytes of memory that a write loads if it is applied to this view.
-func (v *View) Weigh(r *pb.InternalRaftRequest) int64 { return weigh(&v.keys.Reader, r) }
+// EstimateMemory estimates the bytes of memory that a write loads if it is applied to this view.
+func (v *View) EstimateMemory(r *pb.InternalRaftRequest) int64 { return weigh(&v.keys.Reader, r) }
 
 func weigh(rd *mvcc.Reader, r *pb.InternalRaftRequest) int64 {
 	puts := newTxnPuts(r.Txn)

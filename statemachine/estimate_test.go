@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestView_RangeWeightIsAboutWhatIsRead(t *testing.T) {
@@ -69,7 +69,7 @@ func TestView_WeighCountsWhatATransactionPutsItself(t *testing.T) {
 		{&pb.RangeRequest{Key: k, RangeEnd: l, Revision: 1}, 0},
 	} {
 		r := &pb.InternalRaftRequest{Txn: txnOf(append(puts, reads(times, c.r))...)}
-		if got := newMember().Publish().Weigh(r) / (size * times); got != c.values {
+		if got := newMember().Publish().EstimateMemory(r) / (size * times); got != c.values {
 			t.Errorf("%v: each weighs as %d values, want %d", c.r, got, c.values)
 		}
 	}
@@ -96,7 +96,7 @@ func TestView_TxnKeepsNoLongListsBeforeItHasRoom(t *testing.T) {
 	const lists = 8 * keys * times
 	for r, heavy := range map[*pb.RangeRequest]bool{all: true, last: false, least: true} {
 		v, before := m.Publish(), inUse()
-		_, err := v.TxnIfRoom(txnOf(reads(times, r)), func(bytes int64) error {
+		_, err := v.TxnWithReserve(txnOf(reads(times, r)), func(bytes int64) error {
 			if kept := inUse() - before; kept > lists/3 || heavy != (bytes >= lists) {
 				t.Errorf("%v: keeps %d bytes, and asks for %d", r, kept, bytes)
 			}

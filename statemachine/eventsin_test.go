@@ -8,12 +8,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // changesOf lists those of an iterator's changes that are in a range.
-func changesOf(events statemachine.EventIterator, key, end string, until int64) (list []string) {
+func changesOf(events mvcc.EventIterator, key, end string, until int64) (list []string) {
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
 		k := string(e.Key())
 		in := k == key
@@ -36,7 +38,7 @@ func eventsInCheck(t *testing.T, seed uint64) (sought int) {
 	remade := int64(0)
 	apply := func(req *pb.InternalRaftRequest) {
 		index++
-		m.Apply(index, 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index}, Requests: []*pb.InternalRaftRequest{req}}, false)
+		m.Apply(index, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index}, Requests: []*pb.InternalRaftRequest{req}}, false)
 	}
 	var held []*statemachine.View
 	for range 3000 {
@@ -89,7 +91,7 @@ func eventsInCheck(t *testing.T, seed uint64) (sought int) {
 		}
 		until := from + r.Int64N(v.Revision()-low+2)
 		all, err := v.Events(from)
-		some, errIn := v.EventsIn([]byte(start), []byte(end), from, until, statemachine.SeekLimits{})
+		some, errIn := v.EventsIn([]byte(start), []byte(end), from, until, mvcc.SeekLimits{})
 		if err != nil || errIn != nil {
 			t.Fatalf("from %d, compacted %d: %v, %v", from, v.CompactRevision(), err, errIn)
 		}
@@ -122,7 +124,7 @@ func TestView_EventsInOfFewKeysAreFew(t *testing.T) {
 	for i := range 1000 {
 		index++
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "k%03d", i%100)}
-		m.Apply(index, 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index}, Requests: []*pb.InternalRaftRequest{{Put: put}}}, false)
+		m.Apply(index, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index}, Requests: []*pb.InternalRaftRequest{{Put: put}}}, false)
 	}
 	v := m.Publish()
 	for _, c := range []struct {
@@ -138,12 +140,12 @@ func TestView_EventsInOfFewKeysAreFew(t *testing.T) {
 		{"k095", "\x00", 1, 2000, 50},
 		{"k", "l", 1, 2000, 1000}, // all of them: the log it is
 	} {
-		events, err := v.EventsIn([]byte(c.key), []byte(c.end), c.from, c.until, statemachine.SeekLimits{})
+		events, err := v.EventsIn([]byte(c.key), []byte(c.end), c.from, c.until, mvcc.SeekLimits{})
 		if err != nil || events.Remaining() != c.events {
 			t.Errorf("%+v: %d events, %v", c, events.Remaining(), err)
 		}
 	}
-	if _, err := v.EventsIn([]byte("k007"), nil, -2, 5, statemachine.SeekLimits{}); err == nil {
+	if _, err := v.EventsIn([]byte("k007"), nil, -2, 5, mvcc.SeekLimits{}); err == nil {
 		t.Error("events from before the beginning of time")
 	}
 }

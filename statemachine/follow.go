@@ -9,7 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // This file applies requests to a shadow, except for changes of keys (followchanges.go). A
@@ -20,8 +21,8 @@ func failedPrecondition(text string) error {
 }
 
 var (
-	// ErrOvertaken rejects a stale Follow, which was made for an earlier state.
-	ErrOvertaken = failedPrecondition("the shadow's state has changed; check its status, and retry")
+	// ErrStaleStep rejects a stale Follow, which was made for an earlier state.
+	ErrStaleStep = failedPrecondition("the shadow's state has changed; check its status, and retry")
 	// ErrNotEmpty rejects making a cluster with data a shadow.
 	ErrNotEmpty = failedPrecondition("this cluster has data of its own, and only an empty one can follow")
 	errNoShadow = failedPrecondition("this cluster is not a shadow: its members were not started with --follow")
@@ -43,31 +44,31 @@ func isEmpty(h stateHeader, t *tables) bool {
 var markStaleStep = mark.Rare("a request of a shadow's leader is stale, as the phase has changed")
 
 // applyFollow applies a request to a shadow.
-func (m *Machine) applyFollow(r *Follow) error {
+func (m *Machine) applyFollow(r *logentry.Follow) error {
 	f := &m.following
 	switch {
-	case r.Kind == FollowBegin:
+	case r.Kind == logentry.FollowBegin:
 		return m.beginFollowing(r.Source)
-	case f.Phase == NoShadow:
+	case f.Phase == logentry.NoShadow:
 		return errNoShadow
-	case r.Kind >= FollowRenew:
+	case r.Kind >= logentry.FollowRenew:
 		return m.applyPromotionControl(r)
-	case r.Kind >= FollowPromote:
+	case r.Kind >= logentry.FollowPromote:
 		return m.applyOperatorCommand(r)
-	case f.Phase == Promoted, f.Stopped != "" && r.Kind != FollowTurn && r.Kind != FollowTrouble:
-		return ErrOvertaken
+	case f.Phase == logentry.Promoted, f.Stopped != "" && r.Kind != logentry.FollowTransition && r.Kind != logentry.FollowError:
+		return ErrStaleStep
 	}
 	switch r.Kind {
-	case FollowChanges:
+	case logentry.FollowChanges:
 		return m.followChanges(&r.Changes)
-	case FollowCompact:
+	case logentry.FollowCompact:
 		_, err := m.compact(&pb.CompactionRequest{Revision: r.Revision})
 		return err
-	case FollowSurvey:
+	case logentry.FollowSurvey:
 		f.Source = r.Source
-	case FollowTrouble:
-		f.Trouble = r.Text
-	case FollowStop:
+	case logentry.FollowError:
+		f.LastError = r.Text
+	case logentry.FollowStop:
 		m.stopFollowing(r.Text)
 	default:
 		return m.applyStepResult(r)
@@ -76,68 +77,68 @@ func (m *Machine) applyFollow(r *Follow) error {
 }
 
 // applyStepResult applies a request that is valid only in the step in which it was made.
-func (m *Machine) applyStepResult(r *Follow) error {
+func (m *Machine) applyStepResult(r *logentry.Follow) error {
 	f := &m.following
 	// A report that the source has changed since the freeze is valid in any later step.
-	sourceThawed := r.Kind == FollowTurn && r.To == Freezing && f.Phase > Freezing
+	sourceThawed := r.Kind == logentry.FollowTransition && r.To == logentry.Freezing && f.Phase > logentry.Freezing
 	if r.Step != f.Step && !sourceThawed {
 		markStaleStep.Hit()
-		return ErrOvertaken
+		return ErrStaleStep
 	}
 	switch r.Kind {
-	case FollowLeases:
+	case logentry.FollowLeases:
 		m.syncLeases(r.Leases)
-	case FollowUsers:
+	case logentry.FollowUsers:
 		return m.syncUsers(&r.Auth)
-	case FollowEqual:
+	case logentry.FollowEqual:
 		f.Equal = r.Revision
 		f.EqualUnixMs = m.unixMs
-		f.Compared = f.Phase == Freezing
+		f.Compared = f.Phase == logentry.Freezing
 		if m.storesPromotion() {
 			f.Promotion.Dissent = r.Text
 		}
-	case FollowTurn:
+	case logentry.FollowTransition:
 		return m.transition(r.To, r.Revision)
 	}
 	return nil
 }
 
-func (m *Machine) beginFollowing(source Source) error {
+func (m *Machine) beginFollowing(source logentry.Source) error {
 	switch {
-	case m.following.Phase != NoShadow:
-		return ErrOvertaken
+	case m.following.Phase != logentry.NoShadow:
+		return ErrStaleStep
 	case !isEmpty(m.stateHeader(), &m.tables):
 		return ErrNotEmpty
 	}
-	m.following = Following{Phase: Copying, Source: source}
+	m.following = Following{Phase: logentry.Copying, Source: source}
 	return nil
 }
 
 // leaderTransitions lists the phases that the leader may enter from each phase.
-var leaderTransitions = [Promoted][]Phase{
-	Copying:   {Shadowing},
-	Thawing:   {Shadowing},
-	Freezing:  {Frozen},
-	Frozen:    {Silent, Freezing},
-	Silent:    {Frozen, Freezing},
-	Confirmed: {Promoted, Frozen, Freezing},
+var leaderTransitions = [logentry.Promoted][]logentry.Phase{
+	logentry.Copying:   {logentry.Shadowing},
+	logentry.Thawing:   {logentry.Shadowing},
+	logentry.Freezing:  {logentry.Frozen},
+	logentry.Frozen:    {logentry.Silent, logentry.Freezing},
+	logentry.Silent:    {logentry.Frozen, logentry.Freezing},
+	logentry.Confirmed: {logentry.Promoted, logentry.Frozen, logentry.Freezing},
 }
 
-func (m *Machine) transition(to Phase, revision int64) error {
+func (m *Machine) transition(to logentry.Phase, revision int64) error {
 	f := &m.following
 	switch {
 	case to == f.Phase:
 		return nil
 	case !slices.Contains(leaderTransitions[f.Phase], to):
-		return ErrOvertaken
-	case f.Phase == Freezing:
+		return ErrStaleStep
+	case f.Phase == logentry.Freezing:
 		if revision != m.Revision() || m.staged.Len() > 0 {
-			return ErrOvertaken
+			return ErrStaleStep
 		}
 		f.Final = revision
-	case f.Phase == Thawing:
+	case f.Phase == logentry.Thawing:
 		f.Source.Alarmed = false
-	case to == Promoted:
+	case to == logentry.Promoted:
 		m.promote()
 		return nil
 	}
@@ -145,10 +146,10 @@ func (m *Machine) transition(to Phase, revision int64) error {
 	return nil
 }
 
-func (f *Following) enter(to Phase) {
+func (f *Following) enter(to logentry.Phase) {
 	f.Phase = to
 	f.Step = f.Step + 1
-	f.Trouble = ""
+	f.LastError = ""
 }
 
 var markShadowStops = mark.Rare("a shadow stops following")
@@ -160,40 +161,40 @@ func (m *Machine) stopFollowing(reason string) {
 	m.discardStaged()
 	f := &m.following
 	f.Stopped = reason
-	f.Trouble = ""
+	f.LastError = ""
 	if f.Phase.Promoting() {
-		f.enter(Thawing)
+		f.enter(logentry.Thawing)
 	}
 }
 
 // applyOperatorCommand applies an operator's request. Each may be repeated.
-func (m *Machine) applyOperatorCommand(r *Follow) error {
+func (m *Machine) applyOperatorCommand(r *logentry.Follow) error {
 	f := &m.following
 	switch {
-	case f.Phase == Promoted && r.Kind == FollowAbort:
+	case f.Phase == logentry.Promoted && r.Kind == logentry.FollowAbort:
 		return errPromoted
-	case f.Phase == Promoted:
-	case f.Phase == Copying:
+	case f.Phase == logentry.Promoted:
+	case f.Phase == logentry.Copying:
 		return failedPrecondition(f.Obstacles()[0])
-	case r.Kind == FollowAbort:
-		f.enter(Thawing)
-	case r.Kind == FollowForce:
+	case r.Kind == logentry.FollowAbort:
+		f.enter(logentry.Thawing)
+	case r.Kind == logentry.FollowForce:
 		f.Final = m.Revision()
 		f.Forced = true
 		m.promote()
 		m.SkipRevisions(r.Revision)
-	case r.Kind == FollowPromote && !f.Phase.Promoting():
+	case r.Kind == logentry.FollowPromote && !f.Phase.Promoting():
 		if obstacles := f.Obstacles(); len(obstacles) > 0 {
 			return failedPrecondition(strings.Join(obstacles, "; "))
 		}
 		m.beginPromotion(r.Revision)
-	case r.Kind == FollowPromote:
+	case r.Kind == logentry.FollowPromote:
 		m.renewPromotion(r.Revision)
-	case r.Kind == FollowConfirm && f.Phase != Confirmed:
-		if f.Phase != Silent || r.Step != f.Step {
-			return ErrOvertaken
+	case r.Kind == logentry.FollowConfirm && f.Phase != logentry.Confirmed:
+		if f.Phase != logentry.Silent || r.Step != f.Step {
+			return ErrStaleStep
 		}
-		f.enter(Confirmed)
+		f.enter(logentry.Confirmed)
 	}
 	return nil
 }
@@ -209,7 +210,7 @@ const (
 func (m *Machine) promote() {
 	f := &m.following
 	m.endFollowing()
-	*f = Following{Phase: Promoted, Step: f.Step + 1, Final: f.Final, Forced: f.Forced,
+	*f = Following{Phase: logentry.Promoted, Step: f.Step + 1, Final: f.Final, Forced: f.Forced,
 		Equal: f.Equal, EqualUnixMs: f.EqualUnixMs, TermOffset: f.Source.Term + termMargin}
 }
 
@@ -218,17 +219,17 @@ func (m *Machine) endFollowing() {
 	m.discardStaged()
 	for _, l := range m.leases.Rows() {
 		if l.TTL == 0 {
-			m.leases.Put(Lease{ID: l.ID, TTL: UnknownTTL})
+			m.leases.Put(logentry.Lease{ID: l.ID, TTL: UnknownTTL})
 		}
 	}
 }
 
 // syncLeases stores leases, and removes those without a TTL. It keeps a lease that has keys, as
 // their deletions are still to come.
-func (m *Machine) syncLeases(leases []Lease) {
+func (m *Machine) syncLeases(leases []logentry.Lease) {
 	for _, l := range leases {
 		if l.TTL > 0 {
-			m.leases.Put(Lease{ID: l.ID, TTL: l.TTL})
+			m.leases.Put(logentry.Lease{ID: l.ID, TTL: l.TTL})
 			continue
 		}
 		used := false
@@ -243,7 +244,7 @@ func (m *Machine) syncLeases(leases []Lease) {
 }
 
 // syncUsers replaces all users and roles. Tokens stay valid if the password is unchanged.
-func (m *Machine) syncUsers(a *ImportedAuth) error {
+func (m *Machine) syncUsers(a *logentry.ImportedAuth) error {
 	revision := max(a.Revision, m.auth.revision+1)
 	users, roles, err := authRows(a, revision)
 	if err != nil {
@@ -265,6 +266,6 @@ func (m *Machine) syncUsers(a *ImportedAuth) error {
 		m.auth.tokenKey = nil
 		m.auth.minRevision = revision
 	}
-	m.following.Users = UsersMark{Enabled: a.Enabled, Revision: a.Revision}
+	m.following.Users = logentry.UsersMark{Enabled: a.Enabled, Revision: a.Revision}
 	return nil
 }

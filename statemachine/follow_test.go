@@ -13,7 +13,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // shadowed is a machine that follows. After each request it is made anew of its snapshot.
@@ -22,11 +24,11 @@ type shadowed struct {
 	t *testing.T
 }
 
-func newShadowed(t *testing.T, phases ...Phase) *shadowed {
+func newShadowed(t *testing.T, phases ...logentry.Phase) *shadowed {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
+	s.Apply(1, 2, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
 		Raise: format.Shadows}, false)
-	s.must(Follow{Kind: FollowBegin, Source: Source{Endpoints: []string{"http://a"}, Term: 7}})
+	s.must(logentry.Follow{Kind: logentry.FollowBegin, Source: logentry.Source{Endpoints: []string{"http://a"}, Term: 7}})
 	for _, to := range phases {
 		s.must(s.toward(to))
 	}
@@ -34,23 +36,23 @@ func newShadowed(t *testing.T, phases ...Phase) *shadowed {
 }
 
 // toward is the request that leads to a phase.
-func (s *shadowed) toward(to Phase) Follow {
-	f := Follow{Kind: FollowTurn, Step: s.following.Step, To: to, Revision: s.Revision()}
-	if to == Freezing {
-		f.Kind = FollowPromote
-	} else if to == Confirmed {
-		f.Kind = FollowConfirm
+func (s *shadowed) toward(to logentry.Phase) logentry.Follow {
+	f := logentry.Follow{Kind: logentry.FollowTransition, Step: s.following.Step, To: to, Revision: s.Revision()}
+	if to == logentry.Freezing {
+		f.Kind = logentry.FollowPromote
+	} else if to == logentry.Confirmed {
+		f.Kind = logentry.FollowConfirm
 	}
 	return f
 }
 
 func (s *shadowed) request(r *pb.InternalRaftRequest) error {
 	s.t.Helper()
-	Itself.Sign(r)
+	MemberCaller.Sign(r)
 	index := s.index + 1
-	batch := NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: index},
+	batch := logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index},
 		[]*pb.InternalRaftRequest{r})
-	e, err := Decode(batch.Encode(format.Shadows), format.Shadows)
+	e, err := logentry.Decode(batch.Encode(format.Shadows), format.Shadows)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -64,16 +66,16 @@ func (s *shadowed) request(r *pb.InternalRaftRequest) error {
 	return results[0].Err
 }
 
-func (s *shadowed) must(f Follow) {
+func (s *shadowed) must(f logentry.Follow) {
 	s.t.Helper()
 	if err := s.request(f.Request()); err != nil {
 		s.t.Fatalf("%v: %v", &f, err)
 	}
 }
 
-func (s *shadowed) changes(c Changes) Follow {
+func (s *shadowed) changes(c logentry.Changes) logentry.Follow {
 	c.After = s.Revision()
-	return Follow{Kind: FollowChanges, Changes: c}
+	return logentry.Follow{Kind: logentry.FollowChanges, Changes: c}
 }
 
 func (s *shadowed) liveKeys() int {
@@ -81,18 +83,18 @@ func (s *shadowed) liveKeys() int {
 	return rd.Len(mvcc.Live)
 }
 
-func followedPut(key string, create, mod, number int64) Followed {
-	return Followed{KeyValue: KeyValue{Key: []byte(key), Value: []byte("v"), Create: create, Mod: mod,
+func followedPut(key string, create, mod, number int64) logentry.Followed {
+	return logentry.Followed{KeyValue: store.KeyValue{Key: []byte(key), Value: []byte("v"), Create: create, Mod: mod,
 		Number: number}}
 }
 
-func followedDelete(key string, mod int64) Followed {
-	return Followed{KeyValue: KeyValue{Key: []byte(key), Mod: mod}}
+func followedDelete(key string, mod int64) logentry.Followed {
+	return logentry.Followed{KeyValue: store.KeyValue{Key: []byte(key), Mod: mod}}
 }
 
 func TestFollow_WhatDoesNotFitStopsItAndChangesNothing(t *testing.T) {
 	fits := followedPut("b", 3, 3, 1)
-	for name, list := range map[string][]Followed{
+	for name, list := range map[string][]logentry.Followed{
 		"a gap":                  {followedPut("b", 4, 4, 1)},
 		"a revision again":       {followedPut("b", 2, 2, 1)},
 		"a version is missed":    {fits, followedPut("a", 2, 3, 3)},
@@ -101,29 +103,29 @@ func TestFollow_WhatDoesNotFitStopsItAndChangesNothing(t *testing.T) {
 		"a key is created twice": {fits, fits},
 		"a change without a key": {followedPut("", 3, 3, 1)},
 	} {
-		s := newShadowed(t, Shadowing)
-		s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}}))
-		s.must(s.toward(Freezing))
-		s.must(s.changes(Changes{List: list}))
-		if f := s.following; f.Stopped == "" || f.Phase != Thawing ||
+		s := newShadowed(t, logentry.Shadowing)
+		s.must(s.changes(logentry.Changes{List: []logentry.Followed{followedPut("a", 2, 2, 1)}}))
+		s.must(s.toward(logentry.Freezing))
+		s.must(s.changes(logentry.Changes{List: list}))
+		if f := s.following; f.Stopped == "" || f.Phase != logentry.Thawing ||
 			s.Revision() != 2 || s.liveKeys() != 1 {
 			t.Errorf("%s: revision %d with %d keys, %+v", name, s.Revision(), s.liveKeys(), f)
 		}
-		more := s.changes(Changes{List: []Followed{fits}})
-		if err := s.request(more.Request()); !errors.Is(err, ErrOvertaken) {
+		more := s.changes(logentry.Changes{List: []logentry.Followed{fits}})
+		if err := s.request(more.Request()); !errors.Is(err, ErrStaleStep) {
 			t.Errorf("%s: it goes on: %v", name, err)
 		}
 	}
 }
 
 func TestFollow_ARevisionInPiecesIsSeenWhole(t *testing.T) {
-	s := newShadowed(t, Shadowing)
-	piece := func(number int64, more bool, key string) Follow {
-		return s.changes(Changes{Piece: number, More: more, List: []Followed{followedPut(key, 2, 2, 1)}})
+	s := newShadowed(t, logentry.Shadowing)
+	piece := func(number int64, more bool, key string) logentry.Follow {
+		return s.changes(logentry.Changes{Piece: number, More: more, List: []logentry.Followed{followedPut(key, 2, 2, 1)}})
 	}
 	s.must(piece(0, true, "of a former leader"))
 	s.must(piece(0, true, "a"))
-	if skips := piece(2, false, "c"); !errors.Is(s.request(skips.Request()), ErrOvertaken) {
+	if skips := piece(2, false, "c"); !errors.Is(s.request(skips.Request()), ErrStaleStep) {
 		t.Error("a piece may be left out")
 	}
 	if s.must(piece(1, true, "b")); s.Revision() != 1 || s.liveKeys() != 0 {
@@ -135,21 +137,21 @@ func TestFollow_ARevisionInPiecesIsSeenWhole(t *testing.T) {
 }
 
 func TestFollow_OwnAlarmsRefuseNothingOfTheSource(t *testing.T) {
-	s := newShadowed(t, Shadowing)
+	s := newShadowed(t, logentry.Shadowing)
 	for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
 		raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: kind}
 		if err := s.request(&pb.InternalRaftRequest{Alarm: raise}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s.must(s.changes(Changes{List: []Followed{followedPut("a", 2, 2, 1)}})); s.Revision() != 2 {
+	if s.must(s.changes(logentry.Changes{List: []logentry.Followed{followedPut("a", 2, 2, 1)}})); s.Revision() != 2 {
 		t.Errorf("revision %d", s.Revision())
 	}
 }
 
 func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 	s := newShadowed(t)
-	for _, to := range []Phase{Shadowing, Freezing, Frozen, Silent, Confirmed, Promoted} {
+	for _, to := range []logentry.Phase{logentry.Shadowing, logentry.Freezing, logentry.Frozen, logentry.Silent, logentry.Confirmed, logentry.Promoted} {
 		for _, r := range []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("k")}},
 			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1,
 				TTL: 5}}, {AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}} {
@@ -157,7 +159,7 @@ func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 				t.Errorf("while %v, %v: %v", s.following.Phase, r, err)
 			}
 		}
-		if early := s.toward(Promoted); to != Promoted && s.request(early.Request()) == nil {
+		if early := s.toward(logentry.Promoted); to != logentry.Promoted && s.request(early.Request()) == nil {
 			t.Fatalf("it is promoted before it is %v", to)
 		}
 		s.must(s.toward(to))
@@ -165,7 +167,7 @@ func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 	if err := s.request(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}}); err != nil {
 		t.Error(err)
 	}
-	if s.following.TermOffset <= 7 || s.request((&Follow{Kind: FollowAbort}).Request()) == nil {
+	if s.following.TermOffset <= 7 || s.request((&logentry.Follow{Kind: logentry.FollowAbort}).Request()) == nil {
 		t.Errorf("%+v", s.following)
 	}
 }
@@ -175,28 +177,28 @@ func goldenShadow(t *testing.T) *shadowed {
 	s := newShadowed(t)
 	leased := followedPut("a", 2, 5, 3)
 	leased.Lease = 9
-	s.must(s.changes(Changes{Copied: true, Compacted: 8, Head: 8,
-		List: []Followed{leased, followedDelete("b", 8)}}))
-	s.must(Follow{Kind: FollowUsers,
-		Auth: ImportedAuth{Enabled: true, Revision: 4, TokenKey: []byte("key"),
+	s.must(s.changes(logentry.Changes{Copied: true, Compacted: 8, Head: 8,
+		List: []logentry.Followed{leased, followedDelete("b", 8)}}))
+	s.must(logentry.Follow{Kind: logentry.FollowUsers,
+		Auth: logentry.ImportedAuth{Enabled: true, Revision: 4, TokenKey: []byte("key"),
 			Users: []*authpb.User{{Name: []byte(RootName), Password: []byte("hash"),
 				Roles: []string{RootName}}}}})
-	s.must(Follow{Kind: FollowSurvey,
-		Source: Source{Endpoints: []string{"http://a"}, ClusterID: 3, Term: 7,
-			Members: []SourceMember{{ID: 1, Name: "a", Endpoint: "http://a"}}}})
-	s.must(s.toward(Shadowing))
-	s.must(Follow{Kind: FollowEqual, Step: 1, Revision: 8})
-	s.must(Follow{Kind: FollowTrouble, Text: "away"})
-	s.must(s.changes(Changes{More: true, List: []Followed{followedDelete("a", 9)}}))
+	s.must(logentry.Follow{Kind: logentry.FollowSurvey,
+		Source: logentry.Source{Endpoints: []string{"http://a"}, ClusterID: 3, Term: 7,
+			Members: []logentry.SourceMember{{ID: 1, Name: "a", Endpoint: "http://a"}}}})
+	s.must(s.toward(logentry.Shadowing))
+	s.must(logentry.Follow{Kind: logentry.FollowEqual, Step: 1, Revision: 8})
+	s.must(logentry.Follow{Kind: logentry.FollowError, Text: "away"})
+	s.must(s.changes(logentry.Changes{More: true, List: []logentry.Followed{followedDelete("a", 9)}}))
 	return s
 }
 
 func TestFollow_FormatStays(t *testing.T) {
 	snapshot, _ := io.ReadAll(goldenShadow(t).Publish().Snapshot())
-	request := (&Follow{Kind: FollowChanges, Step: 1, To: Frozen, Revision: 2, Text: "t",
-		Source: Source{Endpoints: []string{"e"}}, Leases: []Lease{{ID: 3, TTL: 4}},
-		Auth:    ImportedAuth{Revision: 5, Roles: []*authpb.Role{{Name: []byte("r")}}},
-		Changes: Changes{After: 6, List: []Followed{followedPut("k", 7, 7, 1)}}}).Request()
+	request := (&logentry.Follow{Kind: logentry.FollowChanges, Step: 1, To: logentry.Frozen, Revision: 2, Text: "t",
+		Source: logentry.Source{Endpoints: []string{"e"}}, Leases: []logentry.Lease{{ID: 3, TTL: 4}},
+		Auth:    logentry.ImportedAuth{Revision: 5, Roles: []*authpb.Role{{Name: []byte("r")}}},
+		Changes: logentry.Changes{After: 6, List: []logentry.Followed{followedPut("k", 7, 7, 1)}}}).Request()
 	for path, made := range map[string][]byte{"testdata/snapshot-12.bin": snapshot,
 		"testdata/follow-12.bin": request.ProtoReflect().GetUnknown()} {
 		if kept, err := os.ReadFile(path); err != nil || !bytes.Equal(kept, made) {
@@ -207,8 +209,8 @@ func TestFollow_FormatStays(t *testing.T) {
 
 func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 	s := goldenShadow(t)
-	s.Disown([]byte("another key"))
-	if l, _ := s.Lease(9); s.following.Phase != NoShadow || s.staged.Len() > 0 ||
+	s.ResetClusterIdentity([]byte("another key"))
+	if l, _ := s.Lease(9); s.following.Phase != logentry.NoShadow || s.staged.Len() > 0 ||
 		l.TTL != UnknownTTL {
 		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.Len(), l)
 	}
@@ -216,48 +218,48 @@ func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 
 func TestFollow_OnlyAnEmptyClusterBegins(t *testing.T) {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
+	s.Apply(1, 2, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
 		Raise: format.Shadows}, false)
 	_ = s.request(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}})
-	if err := s.request((&Follow{Kind: FollowBegin}).Request()); !errors.Is(err, ErrNotEmpty) {
+	if err := s.request((&logentry.Follow{Kind: logentry.FollowBegin}).Request()); !errors.Is(err, ErrNotEmpty) {
 		t.Error(err)
 	}
 }
 
 // The state may be an old one, of a promotion that was called off or carried through since.
 func TestFollow_ANewClusterGoesOnWithNoPromotion(t *testing.T) {
-	phases := []Phase{Shadowing, Freezing, Frozen, Silent, Confirmed}
+	phases := []logentry.Phase{logentry.Shadowing, logentry.Freezing, logentry.Frozen, logentry.Silent, logentry.Confirmed}
 	for n := 2; n <= len(phases); n++ {
 		s := newShadowed(t, phases[:n]...)
-		if s.Refound(nil, nil); s.following.Phase != Thawing {
+		if s.RecoverAsNew(nil, nil); s.following.Phase != logentry.Thawing {
 			t.Errorf("from %v it comes to %v", phases[n-1], s.following.Phase)
 		}
 	}
 }
 
 func TestFollow_SkippedRevisionsStopIt(t *testing.T) {
-	s := newShadowed(t, Shadowing)
+	s := newShadowed(t, logentry.Shadowing)
 	if s.SkipRevisions(10); s.following.Stopped == "" {
 		t.Error("it would go on without ten of the source's revisions")
 	}
 }
 
 func TestFollow_ThePromotionIsStoredFromFormat13(t *testing.T) {
-	s := newShadowed(t, Shadowing, Freezing, Frozen)
-	source := Source{Members: []SourceMember{{ID: 5}}}
-	s.must(Follow{Kind: FollowSurvey, Source: source})
+	s := newShadowed(t, logentry.Shadowing, logentry.Freezing, logentry.Frozen)
+	source := logentry.Source{Members: []logentry.SourceMember{{ID: 5}}}
+	s.must(logentry.Follow{Kind: logentry.FollowSurvey, Source: source})
 	step := s.following.Step
-	requests := []Follow{{Kind: FollowRenew, Revision: 4000}, {Kind: FollowPreflight, Text: "p"},
-		{Kind: FollowAttest, Step: step, Source: source}, {Kind: FollowCancel, Step: step, Text: "c"}}
+	requests := []logentry.Follow{{Kind: logentry.FollowRenew, Revision: 4000}, {Kind: logentry.FollowPreflight, Text: "p"},
+		{Kind: logentry.FollowAttest, Step: step, Source: source}, {Kind: logentry.FollowCancel, Step: step, Text: "c"}}
 	before := s.following
 	for _, r := range requests {
 		if err := s.request(r.Request()); err == nil || !reflect.DeepEqual(s.following, before) {
 			t.Errorf("%v has an effect in format 12: %v", &r, err)
 		}
 	}
-	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: s.index + 1}
-	s.Apply(s.index+1, 2, &Envelope{Origin: origin, Raise: format.FileNames}, false)
-	s.must(Follow{Kind: FollowEqual, Step: step, Text: "d"})
+	origin := logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: s.index + 1}
+	s.Apply(s.index+1, 2, &logentry.Proposal{Origin: origin, Raise: format.FileNames}, false)
+	s.must(logentry.Follow{Kind: logentry.FollowEqual, Step: step, Text: "d"})
 	for _, r := range requests {
 		s.must(r)
 	}

@@ -7,9 +7,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
+	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -37,22 +37,22 @@ var (
 
 // followChanges applies the source's changes. If they do not follow from the state, the shadow
 // stops.
-func (m *Machine) followChanges(c *Changes) error {
+func (m *Machine) followChanges(c *logentry.Changes) error {
 	f := &m.following
 	if c.After != m.Revision() || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
-		c.Copied && f.Phase != Copying {
-		return ErrOvertaken
+		c.Copied && f.Phase != logentry.Copying {
+		return ErrStaleStep
 	}
-	if f.Phase > Freezing {
+	if f.Phase > logentry.Freezing {
 		markUnfrozen.Hit()
 		if m.storesPromotion() {
 			f.cancel("the source's alarm was lifted, and it accepted a write")
 		} else {
-			f.enter(Freezing)
+			f.enter(logentry.Freezing)
 		}
 	}
 	if c.Copied {
-		f.Users = UsersMark{} // users are copied last, and mark the copy as complete
+		f.Users = logentry.UsersMark{} // users are copied last, and mark the copy as complete
 	}
 	if c.Piece == 0 {
 		markRestaged.HitIf(m.staged.Len() > 0)
@@ -60,7 +60,7 @@ func (m *Machine) followChanges(c *Changes) error {
 	}
 	if c.More {
 		markStaged.Hit()
-		m.staged.Put(stagedPiece{c.Piece, entry.AppendFollowed(nil, c.List)})
+		m.staged.Put(stagedPiece{c.Piece, logentry.AppendFollowed(nil, c.List)})
 		return nil
 	}
 	if c.Copied {
@@ -86,19 +86,19 @@ func (m *Machine) followChanges(c *Changes) error {
 }
 
 // takeStaged removes the staged pieces, and returns their changes followed by last.
-func (m *Machine) takeStaged(last []Followed) (list []Followed) {
+func (m *Machine) takeStaged(last []logentry.Followed) (list []logentry.Followed) {
 	if m.staged.Len() == 0 {
 		return last
 	}
 	for _, p := range m.staged.Rows() {
-		list = entry.DecodeFollowed(codec.NewDecoder(p.changes), list)
+		list = logentry.DecodeFollowed(codec.NewDecoder(p.changes), list)
 	}
 	m.discardStaged()
 	return append(list, last...)
 }
 
 // validateRevision returns the reason why list cannot be the next revision, or "" if it can.
-func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
+func (m *Machine) validateRevision(list []logentry.Followed, changes *logentry.Changes) string {
 	main := list[0].Mod
 	sparse := changes.Copied && main <= changes.Compacted
 	// The source's snapshot may have no change at its compact revision.
@@ -106,13 +106,13 @@ func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
 	if !isNext {
 		return fmt.Sprintf("after revision %d the source has sent revision %d", m.Revision(), main)
 	}
-	var changed map[string]*Followed // in this revision; never iterated
-	if len(list) > 1 && slices.ContainsFunc(list, func(c Followed) bool { return c.Number != 0 }) {
-		changed = map[string]*Followed{}
+	var changed map[string]*logentry.Followed // in this revision; never iterated
+	if len(list) > 1 && slices.ContainsFunc(list, func(c logentry.Followed) bool { return c.Number != 0 }) {
+		changed = map[string]*logentry.Followed{}
 	}
 	for i := range list {
 		c := &list[i]
-		malformed := len(c.Key) == 0 || c.Number < 0 || c.Sub < 0 || max(c.Sub, int64(i)) >= store.SubsMost ||
+		malformed := len(c.Key) == 0 || c.Number < 0 || c.Sub < 0 || max(c.Sub, int64(i)) >= store.MaxSubs ||
 			changes.Copied && i > 0 && c.Sub <= list[i-1].Sub
 		if malformed || !sparse && !isSuccessor(c, m.previousKV(c.Key, changed)) {
 			return fmt.Sprintf("change %d of the source's revision %d does not go on from the "+
@@ -126,7 +126,7 @@ func (m *Machine) validateRevision(list []Followed, changes *Changes) string {
 }
 
 // previousKV returns the version that a change of key replaces. Its Number is 0 if there is none.
-func (m *Machine) previousKV(key []byte, changed map[string]*Followed) (old store.KeyValue) {
+func (m *Machine) previousKV(key []byte, changed map[string]*logentry.Followed) (old store.KeyValue) {
 	if c := changed[string(key)]; c != nil {
 		return c.KeyValue
 	}
@@ -136,7 +136,7 @@ func (m *Machine) previousKV(key []byte, changed map[string]*Followed) (old stor
 	return old
 }
 
-func isSuccessor(c *Followed, old store.KeyValue) bool {
+func isSuccessor(c *logentry.Followed, old store.KeyValue) bool {
 	switch {
 	case c.Number == 0:
 		return old.Number != 0
@@ -147,7 +147,7 @@ func isSuccessor(c *Followed, old store.KeyValue) bool {
 }
 
 // followRevision applies the validated changes of one revision.
-func (m *Machine) followRevision(list []Followed, changes *Changes) {
+func (m *Machine) followRevision(list []logentry.Followed, changes *logentry.Changes) {
 	main := list[0].Mod
 	m.keys.AdvanceTo(main - 1)
 	if changes.Copied {
@@ -161,7 +161,7 @@ func (m *Machine) followRevision(list []Followed, changes *Changes) {
 		}
 		m.keys.SetSubRevision(sub)
 		if c.Number != 0 {
-			if l := (Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
+			if l := (logentry.Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
 				m.leases.Put(l) // its TTL arrives later
 			}
 			m.putVersion(&c.KeyValue)
@@ -172,7 +172,7 @@ func (m *Machine) followRevision(list []Followed, changes *Changes) {
 		}
 	}
 	m.keys.AdvanceTo(main)
-	m.following.LastHash = ChangesHash(0, list)
+	m.following.LastHash = logentry.ChangesHash(0, list)
 	if changes.Copied {
 		m.compactCopy(changes.Compacted)
 	}

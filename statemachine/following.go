@@ -8,29 +8,29 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Following is the replication and promotion state of a shadow, and zero for any other cluster. Its
 // slices are never modified in place.
 type Following struct {
-	Phase Phase
+	Phase logentry.Phase
 	// Step counts phase changes. A result from one step is invalid in the next.
 	Step   uint64
-	Source Source
+	Source logentry.Source
 	// Stopped is the reason why replication has stopped, or empty.
 	Stopped string
-	// Trouble is the leader's current error, which may be transient.
-	Trouble string
+	// LastError is the leader's current error, which may be transient.
+	LastError string
 	// Equal is the last revision at which the hashes matched, and EqualUnixMs the time of that
 	// check. Compared is set if it was during the current promotion.
 	Equal, EqualUnixMs int64
 	Compared           bool
 	// Users identifies the state of the source's users and roles that was copied.
-	Users UsersMark
+	Users logentry.UsersMark
 	// LastHash is the ChangesHash of the newest revision.
 	LastHash uint64
 	// Final is the source's last revision, from Frozen on. If Forced is set, the operator forced
@@ -53,15 +53,15 @@ func (f *Following) Obstacles() (reasons []string) {
 	switch {
 	case f.Stopped != "":
 		return []string{"the shadow has stopped following: " + f.Stopped}
-	case f.Phase == Copying:
+	case f.Phase == logentry.Copying:
 		return []string{"the source's data is still being copied: wait"}
-	case f.Phase == Thawing: // the request that clears the alarm may be in flight
+	case f.Phase == logentry.Thawing: // the request that clears the alarm may be in flight
 		return []string{"a promotion is being aborted: wait until the source is running and thawed"}
-	case f.Phase == Shadowing && f.Source.Alarmed:
+	case f.Phase == logentry.Shadowing && f.Source.Alarmed:
 		reasons = append(reasons, "the source has a CORRUPT alarm: repair the source, or, if a "+
 			"promotion left the alarm, run `detcdctl follow abort`")
 	}
-	if f.Phase == Shadowing && f.Promotion.Preflight != "" {
+	if f.Phase == logentry.Shadowing && f.Promotion.Preflight != "" {
 		reasons = append(reasons, strings.Split(f.Promotion.Preflight, "\n")...)
 	}
 	return append(reasons, f.Source.Unwatched()...)
@@ -74,26 +74,26 @@ func (f *Following) RefusesWrites() error {
 }
 
 func (f *Following) append(b []byte) []byte {
-	if b = append(b, byte(f.Phase)); f.Phase == NoShadow {
+	if b = append(b, byte(f.Phase)); f.Phase == logentry.NoShadow {
 		return b
 	}
-	b = entry.AppendSource(binary.AppendUvarint(b, f.Step), &f.Source)
-	b = codec.AppendString(codec.AppendString(b, f.Stopped), f.Trouble)
+	b = logentry.AppendSource(binary.AppendUvarint(b, f.Step), &f.Source)
+	b = codec.AppendString(codec.AppendString(b, f.Stopped), f.LastError)
 	b = binary.AppendVarint(binary.AppendVarint(b, f.Equal), f.EqualUnixMs)
 	b = codec.AppendBool(b, f.Compared)
-	b = binary.AppendUvarint(entry.AppendUsersMark(b, f.Users), f.LastHash)
+	b = binary.AppendUvarint(logentry.AppendUsersMark(b, f.Users), f.LastHash)
 	b = codec.AppendBool(binary.AppendVarint(b, f.Final), f.Forced)
 	return binary.AppendUvarint(b, f.TermOffset)
 }
 
 func decodeFollowing(d *codec.Decoder) Following {
-	phase := entry.DecodePhase(d)
-	if phase == NoShadow {
+	phase := logentry.DecodePhase(d)
+	if phase == logentry.NoShadow {
 		return Following{}
 	}
-	return Following{Phase: phase, Step: d.Uvarint(), Source: entry.DecodeSource(d),
-		Stopped: d.Text(), Trouble: d.Text(), Equal: d.Varint(), EqualUnixMs: d.Varint(),
-		Compared: d.Bool(), Users: entry.DecodeUsersMark(d), LastHash: d.Uvarint(),
+	return Following{Phase: phase, Step: d.Uvarint(), Source: logentry.DecodeSource(d),
+		Stopped: d.Text(), LastError: d.Text(), Equal: d.Varint(), EqualUnixMs: d.Varint(),
+		Compared: d.Bool(), Users: logentry.DecodeUsersMark(d), LastHash: d.Uvarint(),
 		Final: d.Varint(), Forced: d.Bool(), TermOffset: d.Uvarint()}
 }
 
@@ -147,22 +147,22 @@ var (
 )
 
 // applyPromotionControl applies the kinds that format version FileNames added.
-func (m *Machine) applyPromotionControl(r *Follow) error {
+func (m *Machine) applyPromotionControl(r *logentry.Follow) error {
 	f := &m.following
 	switch {
 	case !m.storesPromotion():
 		return errOldFormat
-	case f.Phase == Promoted:
-	case r.Kind == FollowPreflight:
+	case f.Phase == logentry.Promoted:
+	case r.Kind == logentry.FollowPreflight:
 		f.Promotion.Preflight = r.Text
-	case r.Kind == FollowAttest:
+	case r.Kind == logentry.FollowAttest:
 		return f.attest(r)
 	case !f.Phase.Promoting():
-		return ErrOvertaken
-	case r.Kind == FollowRenew:
+		return ErrStaleStep
+	case r.Kind == logentry.FollowRenew:
 		m.renewPromotion(r.Revision)
 	case r.Step != f.Step:
-		return ErrOvertaken
+		return ErrStaleStep
 	default:
 		f.cancel(r.Text)
 	}
@@ -172,7 +172,7 @@ func (m *Machine) applyPromotionControl(r *Follow) error {
 func (m *Machine) beginPromotion(deadlineMs int64) {
 	f := &m.following
 	f.Compared = false
-	f.enter(Freezing)
+	f.enter(logentry.Freezing)
 	if m.storesPromotion() {
 		f.Promotion.Began = f.Step
 		f.Promotion.Attested = nil
@@ -188,13 +188,13 @@ func (m *Machine) renewPromotion(deadlineMs int64) {
 	}
 }
 
-func (f *Following) attest(r *Follow) error {
-	if f.Phase < Frozen || r.Step <= f.Promotion.Began {
+func (f *Following) attest(r *logentry.Follow) error {
+	if f.Phase < logentry.Frozen || r.Step <= f.Promotion.Began {
 		return errNotFrozen
 	}
 	ids := slices.Clone(f.Promotion.Attested)
 	for _, m := range r.Source.Members {
-		if !slices.ContainsFunc(f.Source.Members, func(o SourceMember) bool { return o.ID == m.ID }) {
+		if !slices.ContainsFunc(f.Source.Members, func(o logentry.SourceMember) bool { return o.ID == m.ID }) {
 			return failedPrecondition("the source has no such member: the shadow's status lists them")
 		}
 		ids = append(ids, m.ID)
@@ -208,9 +208,9 @@ func (f *Following) attest(r *Follow) error {
 func (f *Following) cancel(reason string) {
 	markCancelled.Hit()
 	f.Promotion.Cancelled = reason
-	if f.Phase == Freezing && !f.Compared {
-		f.enter(Shadowing)
+	if f.Phase == logentry.Freezing && !f.Compared {
+		f.enter(logentry.Shadowing)
 		return
 	}
-	f.enter(Thawing)
+	f.enter(logentry.Thawing)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -27,7 +28,7 @@ func (v *View) StateHash() uint64 {
 // differ, and the cluster and format versions, which depend on the build that read the backup.
 func (v *View) DataHash() uint64 {
 	content := v.keys.Hash() + v.totals.Hash()
-	v.members.Scan(func(m MemberInfo) bool {
+	v.members.Scan(func(m logentry.MemberInfo) bool {
 		content -= v.members.RowHash(m)
 		return true
 	})
@@ -37,7 +38,7 @@ func (v *View) DataHash() uint64 {
 }
 
 // PartHashes returns hashes of the keys, the leases, and the users and roles, in O(1). Only an
-// entry that advances Shipping.Written changes them, so an idle cluster and its backup agree,
+// entry that advances BackupProgress.Written changes them, so an idle cluster and its backup agree,
 // although the last entries are never uploaded. Tools compare them across builds.
 func (v *View) PartHashes() (keys, leases, auth uint64) {
 	b := binary.LittleEndian.AppendUint64(nil, v.keys.Hash())
@@ -67,7 +68,7 @@ func (v *View) ScanStateHash() uint64 {
 func (v *View) isNewest(c store.Change) bool {
 	f := store.ReadKeyValue(c.KV)
 	newest := v.keys.Get(f.Key)
-	return newest != nil && newest.Revision() == Revision{Main: f.Mod, Sub: int64(c.Sub)}
+	return newest != nil && newest.Revision() == store.Revision{Main: f.Mod, Sub: int64(c.Sub)}
 }
 
 // ScanHistoryHash hashes every readable version and its author, which is more than HashKV covers.

@@ -5,8 +5,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // head is the replicated state other than keys and tables.
@@ -20,8 +21,8 @@ type head struct {
 	auth           authHead
 	// departing are the removed members without a farewell; see members.go. The slice is never
 	// modified in place. It is not part of the state hash, as older snapshots lack it.
-	departing []MemberInfo
-	shipping  Shipping
+	departing []logentry.MemberInfo
+	backup    BackupProgress
 	following Following
 }
 
@@ -49,7 +50,7 @@ type authHead struct {
 	// minRevision is the revision at which authentication was last disabled. Older credentials are
 	// invalid.
 	minRevision uint64
-	// tokenKey signs tokens (node/token). It is new each time authentication is enabled.
+	// tokenKey signs tokens (node/api/token). It is new each time authentication is enabled.
 	tokenKey []byte
 }
 
@@ -61,7 +62,7 @@ func (h stateHeader) append(b []byte) []byte {
 	b = codec.AppendString(codec.AppendBool(b, h.downgrade.Enabled), h.downgrade.Target)
 	b = h.appendAuth(b)
 	b = h.appendDeparting(b)
-	b = h.appendShipping(b)
+	b = h.appendBackupProgress(b)
 	return h.appendFollowing(b)
 }
 
@@ -77,12 +78,12 @@ func (h *head) appendFollowing(b []byte) []byte {
 	return b
 }
 
-// appendShipping appends the fields that exist from format.Backups on.
-func (h *head) appendShipping(b []byte) []byte {
+// appendBackupProgress appends the fields that exist from format.Backups on.
+func (h *head) appendBackupProgress(b []byte) []byte {
 	if h.format.Parts().State < format.Backups {
 		return b
 	}
-	return h.shipping.append(b, h.format)
+	return h.backup.append(b, h.format)
 }
 
 // appendAuth appends the fields that exist from format.Users on.
@@ -111,7 +112,7 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 		h.departing = decodeDeparting(d)
 	}
 	if version.Parts().State >= format.Backups {
-		h.shipping = decodeShipping(d, version)
+		h.backup = decodeBackupProgress(d, version)
 	}
 	if version.Parts().State >= format.Shadows {
 		h.following = decodeFollowing(d)
@@ -133,7 +134,7 @@ func (h stateHeader) stateHash(content uint64) uint64 {
 		b = append(b, byte(h.format))
 	}
 	b = h.appendAuth(b)
-	b = h.appendShipping(b)
+	b = h.appendBackupProgress(b)
 	b = h.appendFollowing(b)
 	return xxhash.Sum64(b)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/statemachine/inspect"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"pgregory.net/rapid"
 )
@@ -38,16 +39,16 @@ func TestPast_IsWhatWasWritten(t *testing.T) {
 					}
 					break
 				}
-				q := PastQuery{Key: []byte(key), Most: rapid.IntRange(1, 40).Draw(t, "versions a time"), Bytes: 1 << 20}
+				q := inspect.HistoryQuery{Key: []byte(key), Limit: rapid.IntRange(1, 40).Draw(t, "versions a time"), Bytes: 1 << 20}
 				if from := rapid.Int64Range(0, v.Revision()+3).Draw(t, "before"); from > 0 {
 					q.Before = from
 					want = slices.DeleteFunc(want, func(w made) bool { return w.revision >= from })
 				}
 				var got []made
 				for more := true; more; {
-					var found []Past
+					var found []inspect.HistoryEntry
 					var err error
-					if found, more, err = v.Past(q); err != nil || more && len(found) != q.Most {
+					if found, more, err = v.KeyHistory(q); err != nil || more && len(found) != q.Limit {
 						t.Fatalf("%d versions, and more: %v, %v", len(found), more, err)
 					}
 					for _, p := range found {

@@ -8,10 +8,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/entry"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // A frequently written key could invalidate every retry's read set. So the keys of an aborted
@@ -25,7 +25,7 @@ import (
 // hotRange is a hot range, or a single hot key.
 type hotRange struct {
 	key, end  string // as in the API
-	largeSize int    // as in entry.ReadSet
+	largeSize int    // as in logentry.ReadSet
 	lifetime
 }
 
@@ -95,11 +95,11 @@ var markReadSetConflict = mark.New(
 	"a request is aborted, as a large value has changed since it was read")
 
 // markHotKeys makes the keys hot that an aborted request depends on.
-func (m *Machine) markHotKeys(r *pb.InternalRaftRequest, readSet *entry.ReadSet) {
+func (m *Machine) markHotKeys(r *pb.InternalRaftRequest, readSet *logentry.ReadSet) {
 	markReadSetConflict.Hit()
 	lag := max(0, m.Revision()-readSet.Revision)
 	expires := m.Revision() + min(minHotRevisions+hotLagFactor*lag, maxHotRevisions)
-	entry.VisitDependencies(r, func(d entry.Dependency) {
+	logentry.VisitDependencies(r, func(d logentry.Dependency) {
 		if d.MayReadLarge(readSet.LargeSize) {
 			hot := hotRange{string(d.Key), string(d.End), readSet.LargeSize, lifetime{m.Revision(), expires}}
 			if old, ok := m.hotRanges.Get(hot); ok {

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -21,13 +22,13 @@ type Imported struct {
 	ClusterVersion      string
 	Downgrade           Downgrade
 	ConfState           []byte // as for SetConfState
-	Members             []MemberInfo
-	Removed             []MemberID
+	Members             []logentry.MemberInfo
+	Removed             []logentry.MemberID
 	Alarms              []*pb.AlarmMember
-	Leases              []Lease
-	Auth                ImportedAuth
-	// Outside configures the machine's external values.
-	Outside Outside
+	Leases              []logentry.Lease
+	Auth                logentry.ImportedAuth
+	// External configures the machine's external values.
+	External store.External
 }
 
 // Importer builds a machine from an imported state. It adds versions up to the compact revision
@@ -35,7 +36,7 @@ type Imported struct {
 type Importer struct {
 	builder *Builder
 	state   Imported
-	last    Revision
+	last    store.Revision
 	// uncompacted counts the changes since the last compaction.
 	uncompacted int
 }
@@ -48,7 +49,7 @@ func NewImporter(state Imported) (*Importer, error) {
 	if state.Compacted > max(state.Revision, 1) {
 		return nil, fmt.Errorf("invalid revision %d with compact revision %d", state.Revision, state.Compacted)
 	}
-	im := &Importer{builder: NewBuilderWith(state.Outside), state: state}
+	im := &Importer{builder: NewBuilderWith(state.External), state: state}
 	h := head{
 		format: format.Oldest, index: state.Index, term: state.Term,
 		confState: slices.Clone(state.ConfState), clusterVersion: state.ClusterVersion, downgrade: state.Downgrade, auth: authHead{revision: 1},
@@ -90,13 +91,13 @@ func (im *Importer) Add(s Stored) error {
 	return im.builder.Add(Item{kind: eventItem, change: c})
 }
 
-// Unwritable reports whether an Importer's error came from Outside.Write or Outside.Fits, and not
+// Unwritable reports whether an Importer's error came from External.Write or External.Fits, and not
 // from invalid input.
 func Unwritable(err error) bool { return errors.As(err, new(*store.WriteError)) }
 
 // change validates s and converts it. The result shares its bytes.
 func (s *Stored) change() (store.Change, error) {
-	if s.Sub < 0 || s.Sub >= store.SubsMost || s.Main < 1 {
+	if s.Sub < 0 || s.Sub >= store.MaxSubs || s.Main < 1 {
 		return store.Change{}, fmt.Errorf("invalid revision %d.%d", s.Main, s.Sub)
 	}
 	if s.KeyValue == nil {
@@ -166,7 +167,7 @@ func (im *Importer) addAuth(m *Machine) error {
 }
 
 // authRows converts imported users and roles. The users are created at the given auth revision.
-func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ error) {
+func authRows(a *logentry.ImportedAuth, revision uint64) (users []user, roles []role, _ error) {
 	hasRoot := false
 	for _, u := range a.Users {
 		row := user{name: string(u.GetName()), roles: slices.Sorted(slices.Values(u.GetRoles())),
@@ -197,10 +198,10 @@ func authRows(a *ImportedAuth, revision uint64) (users []user, roles []role, _ e
 }
 
 // Followed converts s to a change for a shadow. It copies the bytes.
-func (s *Stored) Followed() (Followed, error) {
+func (s *Stored) Followed() (logentry.Followed, error) {
 	c, err := s.change()
 	if err != nil {
-		return Followed{}, err
+		return logentry.Followed{}, err
 	}
-	return Followed{KeyValue: store.ReadKeyValue(slices.Clone(c.KV)), Sub: s.Sub}, nil
+	return logentry.Followed{KeyValue: store.ReadKeyValue(slices.Clone(c.KV)), Sub: s.Sub}, nil
 }

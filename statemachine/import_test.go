@@ -7,13 +7,14 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 
+	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
 // An imported state judges requests at once: the rest of etcd's log is applied to it.
 func TestImporter_RolesGrantAtOnce(t *testing.T) {
 	may := &authpb.Permission{PermType: authpb.READ, Key: []byte("app/"), RangeEnd: []byte("app0")}
-	im, err := NewImporter(Imported{Revision: 1, Compacted: -1, Auth: ImportedAuth{
+	im, err := NewImporter(Imported{Revision: 1, Compacted: -1, Auth: logentry.ImportedAuth{
 		Enabled: true, Revision: 5, TokenKey: []byte("key"),
 		Users: []*authpb.User{
 			{Name: []byte(RootName), Roles: []string{RootName}},
@@ -28,7 +29,7 @@ func TestImporter_RolesGrantAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ann := m.Published().Access(Caller{User: "ann", AuthRevision: 5})
+	ann := m.Published().Access(logentry.Caller{User: "ann", AuthRevision: 5})
 	for key, allowed := range map[string]bool{"app/k": true, "other": false} {
 		if err := ann.Read([]byte(key), nil); (err == nil) != allowed {
 			t.Errorf("to read %s: error %v", key, err)
@@ -56,7 +57,7 @@ func TestImporter_HoldsNoMoreThanTheState(t *testing.T) {
 			most = max(most, bytes)
 			return nil
 		}
-		im, err := NewImporter(Imported{Revision: max(head, compacted), Compacted: compacted, Outside: outside})
+		im, err := NewImporter(Imported{Revision: max(head, compacted), Compacted: compacted, External: outside})
 		for c := all.Stored(); err == nil; {
 			s, more, _ := c.Next()
 			if !more {
@@ -88,7 +89,7 @@ func TestImporter_HoldsNoMoreThanTheState(t *testing.T) {
 
 // A revision that started over would revive the tokens of deleted users whose names are reused.
 func TestImporter_KeepsTheAuthRevisionWithoutUsers(t *testing.T) {
-	im, err := NewImporter(Imported{Revision: 1, Auth: ImportedAuth{Revision: 3}})
+	im, err := NewImporter(Imported{Revision: 1, Auth: logentry.ImportedAuth{Revision: 3}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +111,7 @@ func TestImporter_RefusesAVersionWithoutCreateRevision(t *testing.T) {
 			t.Fatal(err)
 		}
 		kv := store.KeyValue{Key: []byte("k"), Create: create, Mod: 2, Number: 1}
-		err = im.Add(Stored{Revision: Revision{Main: 2}, KeyValue: kv.Append(nil)})
+		err = im.Add(Stored{Revision: store.Revision{Main: 2}, KeyValue: kv.Append(nil)})
 		if (err != nil) != (create == 0) {
 			t.Errorf("create revision %d: the error is %v", create, err)
 		}

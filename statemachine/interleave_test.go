@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/interleave/explore"
+	"github.com/detcd/detcd/internal/interleave/explore"
 	"github.com/detcd/detcd/statemachine/store"
 )
 

@@ -1,7 +1,7 @@
 package statemachine
 
 import (
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/store"
 )
 

@@ -4,7 +4,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -12,7 +13,7 @@ import (
 const LeaseTTLMax = 9_000_000_000
 
 // Lease returns a granted lease.
-func (m *Machine) Lease(id int64) (Lease, bool) { return m.leases.Get(Lease{ID: id}) }
+func (m *Machine) Lease(id int64) (logentry.Lease, bool) { return m.leases.Get(logentry.Lease{ID: id}) }
 
 // leaseKey attaches a key to a lease. Rows are sorted by lease, then key.
 type leaseKey struct {
@@ -25,7 +26,7 @@ func (m *Machine) checkLease(id int64) error {
 	if id == 0 {
 		return nil
 	}
-	if !m.leases.Has(Lease{ID: id}) {
+	if !m.leases.Has(logentry.Lease{ID: id}) {
 		return rpctypes.ErrGRPCLeaseNotFound
 	}
 	return nil
@@ -56,14 +57,14 @@ func (m *Machine) leaseGrant(r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, e
 	case r.GetTTL() > LeaseTTLMax:
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
-	if m.leases.Has(Lease{ID: r.GetID()}) {
+	if m.leases.Has(logentry.Lease{ID: r.GetID()}) {
 		markLeaseExists.Hit()
 		return nil, rpctypes.ErrGRPCLeaseExist
 	}
 	if err := m.chargeLease(); err != nil {
 		return nil, err
 	}
-	m.leases.Put(Lease{ID: r.GetID(), TTL: r.GetTTL()})
+	m.leases.Put(logentry.Lease{ID: r.GetID(), TTL: r.GetTTL()})
 	return &pb.LeaseGrantResponse{Header: m.header(), ID: r.GetID(), TTL: r.GetTTL()}, nil
 }
 
@@ -74,7 +75,7 @@ var (
 
 // leaseRevoke removes a lease, and deletes its keys in key order in one revision.
 func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	l := Lease{ID: r.GetID()}
+	l := logentry.Lease{ID: r.GetID()}
 	if !m.leases.Has(l) {
 		markLeaseRevokedTwice.Hit()
 		return nil, rpctypes.ErrGRPCLeaseNotFound
@@ -101,7 +102,7 @@ var markCheckpointLate = mark.Rare("a checkpoint is applied for a revoked lease"
 // leaseCheckpoint records the remaining TTLs. It skips a revoked lease, as etcd does.
 func (m *Machine) leaseCheckpoint(r *pb.LeaseCheckpointRequest) *pb.LeaseCheckpointResponse {
 	for _, c := range r.GetCheckpoints() {
-		if l, ok := m.leases.Get(Lease{ID: c.GetID()}); ok {
+		if l, ok := m.leases.Get(logentry.Lease{ID: c.GetID()}); ok {
 			l.Remaining = c.GetRemaining_TTL()
 			m.leases.Put(l)
 		} else {

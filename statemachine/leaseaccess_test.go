@@ -10,12 +10,13 @@ import (
 
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // tenant is a state with authentication on, in which the user tenant may read and write some ranges of keys.
-func tenant(tb testing.TB, ranges ...[2]string) (*member, statemachine.Caller) {
+func tenant(tb testing.TB, ranges ...[2]string) (*member, logentry.Caller) {
 	m := newMember()
-	m.propose(statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: m.index + 1}, Raise: format.Users})
+	m.propose(logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: m.index + 1}, Raise: format.Users})
 	requests := []*pb.InternalRaftRequest{
 		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root"}},
 		{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
@@ -33,7 +34,7 @@ func tenant(tb testing.TB, ranges ...[2]string) (*member, statemachine.Caller) {
 		}
 	}
 	_, revision := m.Publish().Auth()
-	return m, statemachine.Caller{User: "tenant", AuthRevision: revision}
+	return m, logentry.Caller{User: "tenant", AuthRevision: revision}
 }
 
 // attach gives a lease some keys.
@@ -42,9 +43,9 @@ func (m *member) attach(tb testing.TB, lease int64, keys ...string) {
 	for _, key := range keys {
 		requests = append(requests, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key), Lease: lease}})
 	}
-	callers := []statemachine.CallerRun{{Requests: uint64(len(requests)), Caller: statemachine.Itself}}
-	results, _ := m.Apply(m.next(), 1, &statemachine.Envelope{
-		Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: m.index}, Callers: callers, Requests: requests,
+	callers := []logentry.CallerRun{{Requests: uint64(len(requests)), Caller: statemachine.MemberCaller}}
+	results, _ := m.Apply(m.next(), 1, &logentry.Proposal{
+		Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: m.index}, Callers: callers, Requests: requests,
 	}, true)
 	for _, r := range results {
 		if r.Err != nil {

@@ -3,13 +3,14 @@ package statemachine
 import (
 	"bytes"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Login is the caller of a long-lived call, such as a watch. It lasts as long as the password that
 // was given for its token. Setting that password again expires the token, and keeps the hash.
 type Login struct {
-	Caller
+	logentry.Caller
 	hash []byte // the user's, in the last view in which the token was valid
 }
 

@@ -6,10 +6,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/inspect"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/statemachine/inspect"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // Result is the outcome of a request: either etcd's response message, with only the revision in its
@@ -41,8 +41,8 @@ type Machine struct {
 	outcomesBuf []bool // reused for txnRun.outcomes
 	unread      Unread // of the running request's response
 	valueErr    error  // see Undecided
-	conflicts   []int  // see PutOff
-	// maxRevision is the last revision that the running envelope may write, and unixMs its time.
+	conflicts   []int  // see Deferred
+	// maxRevision is the last revision that the running proposal may write, and unixMs its time.
 	maxRevision, unixMs int64
 
 	beforeCompaction func()

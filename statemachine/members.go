@@ -11,10 +11,10 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // ErrNotEnoughStarted rejects a membership change that would leave too few voters. etcd assigns it
@@ -23,8 +23,8 @@ var ErrNotEnoughStarted = status.Error(codes.Unknown, "etcdserver: re-configurat
 
 // applyMemberChange applies a membership change, and returns the API's response for its kind. After
 // an error nothing has changed.
-func (m *Machine) applyMemberChange(c *MemberChange) Result {
-	if c.Kind == Replace && m.isReplaced(c.Member.Replaces) {
+func (m *Machine) applyMemberChange(c *logentry.MemberChange) Result {
+	if c.Kind == logentry.Replace && m.isReplaced(c.Member.Replaces) {
 		markReplacedAgain.Hit()
 		return Result{Response: m.memberResponse(*c)}
 	}
@@ -39,20 +39,20 @@ var markReplacedAgain = mark.Rare("a repair is requested again, and the state ha
 
 // isReplaced reports whether a member has a replacement that has not started yet. A repeated
 // request for that repair succeeds. No other removed member can be replaced.
-func (m *Machine) isReplaced(id MemberID) bool {
-	return id != 0 && slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
+func (m *Machine) isReplaced(id logentry.MemberID) bool {
+	return id != 0 && slices.ContainsFunc(m.members.Rows(), func(o logentry.MemberInfo) bool {
 		return o.Replaces == id && !m.HasProposed(o.ID)
 	})
 }
 
-func (m *Machine) checkMember(c MemberChange) error {
-	if m.removed.Has(c.Member.ID) || c.Kind >= Bootstrap && m.format < format.Admission {
+func (m *Machine) checkMember(c logentry.MemberChange) error {
+	if m.removed.Has(c.Member.ID) || c.Kind >= logentry.Bootstrap && m.format < format.Admission {
 		return rpctypes.ErrGRPCMemberNotFound
 	}
 	switch c.Kind {
-	case AddVoter, AddLearner:
+	case logentry.AddVoter, logentry.AddLearner:
 		return m.checkAdd(c)
-	case Replace:
+	case logentry.Replace:
 		if err := m.checkMember(removalOf(c.Member.Replaces)); err != nil {
 			return err
 		}
@@ -60,37 +60,37 @@ func (m *Machine) checkMember(c MemberChange) error {
 	}
 	old, exists := m.members.Get(c.Member)
 	switch {
-	case !exists, c.Kind < AddVoter, c.Kind > Replace:
+	case !exists, c.Kind < logentry.AddVoter, c.Kind > logentry.Replace:
 		return rpctypes.ErrGRPCMemberNotFound
-	case c.Kind == Promote && !old.Learner, c.Kind == Activate && !old.Pending:
+	case c.Kind == logentry.Promote && !old.Learner, c.Kind == logentry.Activate && !old.Pending:
 		return rpctypes.ErrGRPCMemberNotLearner
-	case (c.Kind == Promote || c.Kind == Activate) && old.Vacant:
+	case (c.Kind == logentry.Promote || c.Kind == logentry.Activate) && old.Vacant:
 		return rpctypes.ErrGRPCLearnerNotReady
-	case c.Kind == Admit && (!old.Vacant || c.Member.Disk == 0):
+	case c.Kind == logentry.Admit && (!old.Vacant || c.Member.Disk == 0):
 		return rpctypes.ErrGRPCMemberExist // one disk for each member, ever
-	case c.Kind == Bootstrap && (old.Vacant || old.Disk != 0):
+	case c.Kind == logentry.Bootstrap && (old.Vacant || old.Disk != 0):
 		return rpctypes.ErrGRPCMemberExist
-	case c.Kind == UpdatePeerURLs && m.peerURLTaken(c.Member):
+	case c.Kind == logentry.UpdatePeerURLs && m.peerURLTaken(c.Member):
 		return rpctypes.ErrGRPCPeerURLExist
-	case c.Kind == Remove && old.Votes() && m.voters() == 1:
+	case c.Kind == logentry.Remove && old.Votes() && m.voters() == 1:
 		return ErrNotEnoughStarted // no further change could commit
 	}
 	return nil
 }
 
-func removalOf(id MemberID) MemberChange {
-	return MemberChange{Kind: Remove, Member: MemberInfo{ID: id}}
+func removalOf(id logentry.MemberID) logentry.MemberChange {
+	return logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: id}}
 }
 
-func (m *Machine) checkAdd(c MemberChange) error {
+func (m *Machine) checkAdd(c logentry.MemberChange) error {
 	switch {
 	case m.members.Has(c.Member):
 		return rpctypes.ErrGRPCMemberExist
 	case m.peerURLTaken(c.Member):
 		return rpctypes.ErrGRPCPeerURLExist
-	case c.Kind == AddLearner && c.LearnersMax > 0 && m.learners() >= c.LearnersMax:
+	case c.Kind == logentry.AddLearner && c.LearnersMax > 0 && m.learners() >= c.LearnersMax:
 		return rpctypes.ErrGRPCTooManyLearners
-	case c.Kind == AddVoter && m.format < format.Admission && m.term > bootstrapTerm &&
+	case c.Kind == logentry.AddVoter && m.format < format.Admission && m.term > bootstrapTerm &&
 		m.voters() > 1 && m.hasUnstartedVoter():
 		return ErrNotEnoughStarted
 	}
@@ -98,8 +98,8 @@ func (m *Machine) checkAdd(c MemberChange) error {
 }
 
 // peerURLTaken reports whether another member has one of member's peer URLs.
-func (m *Machine) peerURLTaken(member MemberInfo) (taken bool) {
-	m.members.Scan(func(o MemberInfo) bool {
+func (m *Machine) peerURLTaken(member logentry.MemberInfo) (taken bool) {
+	m.members.Scan(func(o logentry.MemberInfo) bool {
 		taken = o.ID != member.ID && o.ID != member.Replaces &&
 			slices.ContainsFunc(member.PeerURLs, func(u string) bool { return slices.Contains(o.PeerURLs, u) })
 		return !taken
@@ -108,7 +108,7 @@ func (m *Machine) peerURLTaken(member MemberInfo) (taken bool) {
 }
 
 func (m *Machine) learners() (n uint64) {
-	m.members.Scan(func(o MemberInfo) bool {
+	m.members.Scan(func(o logentry.MemberInfo) bool {
 		if o.Learner {
 			n++
 		}
@@ -121,14 +121,14 @@ func (m *Machine) learners() (n uint64) {
 // Before format.Admission such a voter already counts, and only a quorum of the others can admit
 // it. With two such voters there might be no such quorum.
 func (m *Machine) hasUnstartedVoter() bool {
-	return slices.ContainsFunc(m.members.Rows(), func(o MemberInfo) bool {
+	return slices.ContainsFunc(m.members.Rows(), func(o logentry.MemberInfo) bool {
 		return o.Votes() && !m.HasProposed(o.ID)
 	})
 }
 
 // voters counts the members that count towards the quorum.
 func (m *Machine) voters() (n uint64) {
-	m.members.Scan(func(o MemberInfo) bool {
+	m.members.Scan(func(o logentry.MemberInfo) bool {
 		if o.Votes() {
 			n++
 		}
@@ -138,30 +138,30 @@ func (m *Machine) voters() (n uint64) {
 }
 
 // setMember applies a change that passed checkMember.
-func (m *Machine) setMember(c MemberChange) {
+func (m *Machine) setMember(c logentry.MemberChange) {
 	member, _ := m.members.Get(c.Member)
 	switch c.Kind {
-	case AddVoter, AddLearner:
-		member = m.newMember(c.Member, c.Kind == AddLearner)
-	case Replace:
-		old, _ := m.members.Get(MemberInfo{ID: c.Member.Replaces})
+	case logentry.AddVoter, logentry.AddLearner:
+		member = m.newMember(c.Member, c.Kind == logentry.AddLearner)
+	case logentry.Replace:
+		old, _ := m.members.Get(logentry.MemberInfo{ID: c.Member.Replaces})
 		m.setMember(removalOf(old.ID))
 		member = m.newMember(c.Member, old.Learner)
 		member.Replaces = old.ID
-	case Bootstrap:
+	case logentry.Bootstrap:
 		member.Disk = c.Member.Disk
 		member.Vacant = member.Disk == 0
 		member.Pending = member.Vacant
-	case Admit:
+	case logentry.Admit:
 		member.Disk = c.Member.Disk
 		member.Vacant = false
-	case Activate:
+	case logentry.Activate:
 		member.Pending = false
-	case Promote:
+	case logentry.Promote:
 		member.Learner = false
-	case UpdatePeerURLs:
+	case logentry.UpdatePeerURLs:
 		member.PeerURLs = slices.Clone(c.Member.PeerURLs)
-	case Remove:
+	case logentry.Remove:
 		m.members.Delete(member)
 		m.sessions.Delete(session{proposer: member.ID})
 		m.removed.Put(member.ID)
@@ -172,9 +172,9 @@ func (m *Machine) setMember(c MemberChange) {
 }
 
 // newMember returns the row of an added member.
-func (m *Machine) newMember(added MemberInfo, learner bool) MemberInfo {
+func (m *Machine) newMember(added logentry.MemberInfo, learner bool) logentry.MemberInfo {
 	vacant := m.format >= format.Admission
-	return MemberInfo{
+	return logentry.MemberInfo{
 		ID:         added.ID,
 		Name:       added.Name,
 		PeerURLs:   slices.Clone(added.PeerURLs),
@@ -185,25 +185,25 @@ func (m *Machine) newMember(added MemberInfo, learner bool) MemberInfo {
 	}
 }
 
-func (m *Machine) memberResponse(c MemberChange) proto.Message {
+func (m *Machine) memberResponse(c logentry.MemberChange) proto.Message {
 	list := pbMembers(m.members.Rows())
 	switch c.Kind {
-	case AddVoter, AddLearner:
+	case logentry.AddVoter, logentry.AddLearner:
 		member, _ := m.members.Get(c.Member)
 		return &pb.MemberAddResponse{Header: m.header(), Member: pbMember(member), Members: list}
-	case Promote:
+	case logentry.Promote:
 		return &pb.MemberPromoteResponse{Header: m.header(), Members: list}
-	case Remove:
+	case logentry.Remove:
 		return &pb.MemberRemoveResponse{Header: m.header(), Members: list}
 	}
 	return &pb.MemberUpdateResponse{Header: m.header(), Members: list}
 }
 
-func pbMember(o MemberInfo) *pb.Member {
+func pbMember(o logentry.MemberInfo) *pb.Member {
 	return &pb.Member{ID: o.ID, Name: o.Name, PeerURLs: o.PeerURLs, ClientURLs: o.ClientURLs, IsLearner: o.Learner}
 }
 
-func pbMembers(members []MemberInfo) []*pb.Member {
+func pbMembers(members []logentry.MemberInfo) []*pb.Member {
 	list := make([]*pb.Member, len(members))
 	for i, o := range members {
 		list[i] = pbMember(o)
@@ -213,7 +213,7 @@ func pbMembers(members []MemberInfo) []*pb.Member {
 
 // publishMember stores a member's attributes. For an unknown member, the request is a Farewell.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
-	member, ok := m.members.Get(MemberInfo{ID: r.GetMember_ID()})
+	member, ok := m.members.Get(logentry.MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
 		m.endDeparture(r.GetMember_ID())
 		return
@@ -234,17 +234,17 @@ func (m *Machine) SetConfState(encoded []byte) {
 func (m *Machine) ConfState() []byte { return m.confState }
 
 // Members returns the members of the cluster, ordered by id.
-func (m *Machine) Members() []MemberInfo { return m.members.Rows() }
+func (m *Machine) Members() []logentry.MemberInfo { return m.members.Rows() }
 
 // RemovedMembers returns the sorted ids of all removed members. They are never reused.
-func (m *Machine) RemovedMembers() []MemberID { return m.removed.Rows() }
+func (m *Machine) RemovedMembers() []logentry.MemberID { return m.removed.Rows() }
 
 // Removed reports whether the member with this id was removed.
-func (m *Machine) Removed(id MemberID) bool { return m.removed.Has(id) }
+func (m *Machine) Removed(id logentry.MemberID) bool { return m.removed.Has(id) }
 
 // Member returns one member.
-func (m *Machine) Member(id MemberID) (MemberInfo, bool) {
-	return m.members.Get(MemberInfo{ID: id})
+func (m *Machine) Member(id logentry.MemberID) (logentry.MemberInfo, bool) {
+	return m.members.Get(logentry.MemberInfo{ID: id})
 }
 
 // Voters returns the number of voting members.
@@ -252,25 +252,25 @@ func (m *Machine) Voters() int { return int(m.voters()) }
 
 // A removed member is departing until its farewell is applied: a request that publishes its
 // attributes, and changes nothing else. Until then its vote may be needed
-// (node/internal/membership/departures.go). The list is replicated, so that a snapshot conveys it
+// (node/membership/departures.go). The list is replicated, so that a snapshot conveys it
 // as the log does.
 
 // Departing returns the departing members in order of removal. The caller must not modify the
 // slice.
-func (m *Machine) Departing() []MemberInfo { return m.departing }
+func (m *Machine) Departing() []logentry.MemberInfo { return m.departing }
 
-// Farewell returns the request that ends a member's departure.
-func Farewell(id MemberID) *pb.InternalRaftRequest {
+// DepartureDone returns the request that ends a member's departure.
+func DepartureDone(id logentry.MemberID) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
 		Member_ID: id, MemberAttributes: &membershippb.Attributes{}}}
 }
 
-func (h *head) beginDeparture(member MemberInfo) {
-	h.departing = append(slices.Clip(h.departing), MemberInfo{ID: member.ID, PeerURLs: member.PeerURLs})
+func (h *head) beginDeparture(member logentry.MemberInfo) {
+	h.departing = append(slices.Clip(h.departing), logentry.MemberInfo{ID: member.ID, PeerURLs: member.PeerURLs})
 }
 
-func (h *head) endDeparture(id MemberID) {
-	h.departing = slices.DeleteFunc(slices.Clone(h.departing), func(o MemberInfo) bool { return o.ID == id })
+func (h *head) endDeparture(id logentry.MemberID) {
+	h.departing = slices.DeleteFunc(slices.Clone(h.departing), func(o logentry.MemberInfo) bool { return o.ID == id })
 }
 
 // appendDeparting appends the fields that exist from format.Departures on.
@@ -280,14 +280,14 @@ func (h *head) appendDeparting(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(h.departing)))
 	for _, member := range h.departing {
-		b = entry.AppendMember(b, member)
+		b = logentry.AppendMember(b, member)
 	}
 	return b
 }
 
-func decodeDeparting(d *codec.Decoder) (list []MemberInfo) {
+func decodeDeparting(d *codec.Decoder) (list []logentry.MemberInfo) {
 	for range d.Count() {
-		list = append(list, entry.DecodeMember(d))
+		list = append(list, logentry.DecodeMember(d))
 	}
 	return list
 }

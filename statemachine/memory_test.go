@@ -9,23 +9,24 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // nowhere has a machine give up its values as a member's does, and keeps none of them.
-func nowhere() Outside {
-	pieces := func(n int) []Piece {
-		all := make([]Piece, n)
+func nowhere() store.External {
+	pieces := func(n int) []store.Extent {
+		all := make([]store.Extent, n)
 		for i := range all {
-			all[i] = Piece{File: 1, Bytes: 1}
+			all[i] = store.Extent{File: 1, Bytes: 1}
 		}
 		return all
 	}
-	return Outside{
-		From: 1025, AgingFrom: 128, Filed: true, Files: &memoryFiles{}, History: 1 << 20,
-		Write:      func(v []Unwritten) ([]Piece, error) { return pieces(len(v)), nil },
-		WriteAging: func(a *Aging) ([]Piece, error) { return pieces(len(a.KeyValues())), nil },
+	return store.External{
+		From: 1025, AgingFrom: 128, FilesAllowed: true, Files: &memoryFiles{}, History: 1 << 20,
+		Write:      func(v []store.Unwritten) ([]store.Extent, error) { return pieces(len(v)), nil },
+		WriteAging: func(a *store.Aging) ([]store.Extent, error) { return pieces(len(a.KeyValues())), nil },
 	}
 }
 
@@ -43,7 +44,7 @@ func TestRestorer_MemoryIsALowerBound(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r := NewRestorer(format.Newest, Outside{})
+			r := NewRestorer(format.Newest, store.External{})
 			r.SkipKeys = true
 			if _, err := r.Write(data); err != nil {
 				t.Fatal(err)
@@ -79,10 +80,10 @@ func TestMemory_IsWhatTheHeapHas(t *testing.T) {
 			runtime.KeepAlive(m)
 		}
 		outside, value := nowhere(), []byte(strings.Repeat("v", c.bytes))
-		outside.Filed = !c.old
+		outside.FilesAllowed = !c.old
 		before := heapBytes()
 		g := &grown{t: t, m: New()}
-		g.m.KeepOutside(outside)
+		g.m.SetExternal(outside)
 		g.apply(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 7, TTL: 100}})
 		for i := range c.puts {
 			key := fmt.Appendf(nil, "/registry/pods/default/%013d", i*7919%c.keys)
@@ -94,7 +95,7 @@ func TestMemory_IsWhatTheHeapHas(t *testing.T) {
 		content := g.m.Publish().Snapshot()
 		compare("grown", g.m, before)
 		var file bytes.Buffer
-		content.Naming = true
+		content.ReferenceFiles = true
 		if _, err := content.WriteTo(&file); err != nil {
 			t.Fatal(err)
 		}

@@ -16,6 +16,8 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // held is a view that a slow reader keeps, and the model as of its making.
@@ -35,7 +37,7 @@ type twins struct {
 	files            *valueFiles
 	// alike: all machines keep values outside from the same sizes on, those of first.
 	alike bool
-	first *statemachine.Outside
+	first *store.External
 }
 
 func (w *twins) world() world {
@@ -45,20 +47,20 @@ func (w *twins) world() world {
 // apply sends a few requests through the log and compares each answer with the model's.
 func (w *twins) apply(t *rapid.T) {
 	w.sequence++
-	b := &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}}
+	b := &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}}
 	for range rapid.IntRange(1, 3).Draw(t, "requests") {
 		r := w.world().genRequest(t)
-		if r.Txn != nil && statemachine.CheckTxn(r.Txn, 128) != nil || r.Put != nil && statemachine.CheckPut(r.Put) != nil {
+		if r.Txn != nil && logentry.CheckTxn(r.Txn, 128) != nil || r.Put != nil && logentry.CheckPut(r.Put) != nil {
 			continue // such a request is never proposed
 		}
 		b.Requests = append(b.Requests, w.find(t, r))
 	}
 	w.index++
-	decoded, err := statemachine.Decode(b.Encode(w.leader.Format()), format.Newest)
+	decoded, err := logentry.Decode(b.Encode(w.leader.Format()), format.Newest)
 	if err != nil {
 		t.Fatalf("decode: %v", err)
 	}
-	if w.alike && w.leader.Format() >= format.Findings {
+	if w.alike && w.leader.Format() >= format.ReadSets {
 		w.files.fails = errors.New("the disk is read in a turn")
 	}
 	results, fresh := w.leader.Apply(w.index, 1, b, true)
@@ -66,11 +68,11 @@ func (w *twins) apply(t *rapid.T) {
 		t.Fatalf("batch %d was taken for a repetition", w.index)
 	}
 	w.files.fails = nil
-	if a, b := w.leader.PutOff(), w.follower.PutOff(); !slices.Equal(a, b) {
+	if a, b := w.leader.Deferred(), w.follower.Deferred(); !slices.Equal(a, b) {
 		t.Fatalf("one machine puts off the requests %v, and the other one %v", a, b)
 	}
 	for i, r := range b.Requests {
-		if results[i].Err == statemachine.ErrPutOff {
+		if results[i].Err == statemachine.ErrDeferred {
 			continue
 		}
 		if u := results[i].Unread; u != nil {
@@ -91,7 +93,7 @@ func (w *twins) apply(t *rapid.T) {
 }
 
 // outside draws where the next machine keeps its values.
-func (w *twins) outside(t *rapid.T) statemachine.Outside {
+func (w *twins) outside(t *rapid.T) store.External {
 	o := w.files.outside(t)
 	if w.first == nil {
 		w.first = &o
@@ -104,9 +106,9 @@ func (w *twins) outside(t *rapid.T) statemachine.Outside {
 // raise brings both machines to the newest format version.
 func (w *twins) raise() {
 	w.index, w.sequence = w.index+1, w.sequence+1
-	origin := statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}
+	origin := logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}
 	for _, m := range []*statemachine.Machine{w.leader, w.follower} {
-		m.Apply(w.index, 1, &statemachine.Envelope{Origin: origin, Raise: format.Newest}, false)
+		m.Apply(w.index, 1, &logentry.Proposal{Origin: origin, Raise: format.Newest}, false)
 		m.Publish()
 	}
 }
@@ -116,7 +118,7 @@ func (w *twins) repeat(t *rapid.T) {
 	if w.sequence == 0 {
 		return
 	}
-	again := &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: rapid.Uint64Range(1, w.sequence).Draw(t, "repeated")}}
+	again := &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: rapid.Uint64Range(1, w.sequence).Draw(t, "repeated")}}
 	again.Requests = []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("a"), Value: []byte("again")}}}
 	before := w.leader.StateHash()
 	w.index++
@@ -167,7 +169,7 @@ func (w *twins) read(t *rapid.T) {
 	}
 	state := world{rev: h.model.Revision(), compacted: h.model.CompactRevision()}
 	checkRead(t, h, state.genRange(t))
-	if txn := state.genTxn(t, 1); statemachine.IsReadOnly(txn) {
+	if txn := state.genTxn(t, 1); logentry.IsReadOnly(txn) {
 		want, wantErr := h.model.Clone().Txn(txn)
 		if got, err := h.view.Txn(txn); err != wantErr || err == nil && !proto.Equal(got, want) {
 			t.Fatalf("%v\n got %v, %v\nwant %v, %v", txn, got, err, want, wantErr)
@@ -229,7 +231,7 @@ func checkEvents(t *rapid.T, h held) {
 			t.Fatalf("events from the compacted revision %d: %v", rev, err)
 		}
 		e, ok := nextLoaded(t, &first)
-		if rev >= 2 && (!ok || e.Revision() != statemachine.Revision{Main: rev} || e.PrevKV() != nil) {
+		if rev >= 2 && (!ok || e.Revision() != store.Revision{Main: rev} || e.PrevKV() != nil) {
 			t.Fatalf("compacted at %d, first event %v, %v, prev_kv %v", rev, e.Revision(), ok, e.PrevKV())
 		}
 	}
@@ -342,7 +344,7 @@ func (w *twins) end(t *rapid.T) {
 	w.index++
 	w.sequence++
 	for _, m := range []*statemachine.Machine{w.leader, w.follower} {
-		m.Apply(w.index, 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}, Requests: []*pb.InternalRaftRequest{compaction}}, false)
+		m.Apply(w.index, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: w.sequence}, Requests: []*pb.InternalRaftRequest{compaction}}, false)
 		m.Publish()
 		for m.CompactStep(3) {
 		}
@@ -361,8 +363,8 @@ func TestMachine_AnswersAsTheModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &twins{leader: statemachine.New(), follower: statemachine.New(), model: model.New(), files: newValueFiles()}
 		w.alike = rapid.Bool().Draw(t, "alike")
-		w.leader.KeepOutside(w.outside(t))
-		w.follower.KeepOutside(w.outside(t))
+		w.leader.SetExternal(w.outside(t))
+		w.follower.SetExternal(w.outside(t))
 		if rapid.IntRange(0, 3).Draw(t, "format") > 0 {
 			w.raise()
 		}

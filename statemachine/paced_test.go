@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -33,7 +35,7 @@ func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
 		&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: to}},
 		&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: keys}})
 	m := New()
-	m.Apply(1, 1, NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
+	m.Apply(1, 1, logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
 	view := m.Publish()
 	past := view.Revision() - 1
 
@@ -85,17 +87,17 @@ func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
 			return err
 		}},
 		"estimate of a write": {4, func(v PacedView) error {
-			_, err := v.Weigh(&pb.InternalRaftRequest{Txn: ranges(sorted(pb.RangeRequest_MOD), 1)})
+			_, err := v.EstimateMemory(&pb.InternalRaftRequest{Txn: ranges(sorted(pb.RangeRequest_MOD), 1)})
 			return err
 		}},
 	} {
 		var whole pollCounter
-		err := c.read(view.Paced(&Pacer{Poller: &whole}))
+		err := c.read(view.Paced(&mvcc.Pacer{Poller: &whole}))
 		if err != nil || whole.polls < c.pollsPerKey*keys {
 			t.Errorf("%s: %d polls, error %v", name, whole.polls, err)
 		}
 		for last := 1; last <= whole.polls; last++ {
-			pacer := &Pacer{Poller: &pollCounter{last: last}}
+			pacer := &mvcc.Pacer{Poller: &pollCounter{last: last}}
 			if err := c.read(view.Paced(pacer)); err == nil || err != pacer.Err() {
 				t.Fatalf("%s: cancelled at poll %d, it returns %v", name, last, err)
 			}
@@ -122,7 +124,7 @@ func TestPaced_AReadReportsItsLists(t *testing.T) {
 		writes = append(writes, &pb.InternalRaftRequest{Put: put})
 	}
 	m := New()
-	m.Apply(1, 1, NewBatch(Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
+	m.Apply(1, 1, logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
 	view := m.Publish()
 	const ranges = 5
 	for by, lists := range map[pb.RangeRequest_SortTarget]int64{
@@ -133,7 +135,7 @@ func TestPaced_AReadReportsItsLists(t *testing.T) {
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 		txn := &pb.TxnRequest{Success: slices.Repeat([]*pb.RequestOp{op}, ranges)}
 		var peak peakMemory
-		_, err := view.Paced(&Pacer{Poller: &peak}).Txn(txn, func(int64) error { return nil })
+		_, err := view.Paced(&mvcc.Pacer{Poller: &peak}).Txn(txn, func(int64) error { return nil })
 		if err != nil || peak.polled/listBytes != lists {
 			t.Errorf("sorts by %v report %d bytes, want %d lists; error %v",
 				by, peak.polled, lists, err)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // A request with limit 1 gets the same first key-value as one without a limit, also if many are equal in what they are sorted by.
@@ -20,7 +21,7 @@ func TestRange_TheFirstIsTheFirst(t *testing.T) {
 		if i > 200 && i%5 > 0 {
 			put.Key = []byte("k50")
 		}
-		m.Apply(index, 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index}, Requests: []*pb.InternalRaftRequest{{Put: put}}}, false)
+		m.Apply(index, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index}, Requests: []*pb.InternalRaftRequest{{Put: put}}}, false)
 	}
 	v := m.Publish()
 	for target := range pb.RangeRequest_SortTarget_name {

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/entry"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -33,40 +33,40 @@ const (
 	maxApplyReadBytes                     = 128 << 20
 )
 
-// Finder builds the read set of one request. It reads the large values that a put or a transaction
+// ReadSetBuilder builds the read set of one request. It reads the large values that a put or a transaction
 // depends on, one at a time and in steps, as their number is unbounded.
-type Finder struct {
+type ReadSetBuilder struct {
 	eval      evaluator // without a read set
 	view      *View     // nil in ReadAhead
 	request   *pb.InternalRaftRequest
-	readSet   entry.ReadSet
+	readSet   logentry.ReadSet
 	bytes     int // estimated size of the encoded read set
-	valueErrs []*ValueError
+	valueErrs []*store.ValueError
 
 	// compares and keptPuts are the remaining work. The first compare resumes at its Key. It has
 	// had failures failing versions so far, and stops at maxFailures.
-	compares, keptPuts    []entry.Dependency
+	compares, keptPuts    []logentry.Dependency
 	failures, maxFailures int
 	// If predict is set, keptPuts is narrowed to the branches that the compares select. skipped
 	// holds the puts of the other branches.
 	predict bool
-	skipped []entry.Dependency
+	skipped []logentry.Dependency
 	// starved is set if the request gets a read set that covers no value, and so cannot conflict.
 	starved bool
 	// err fails the request without any reading.
 	err error
 }
 
-// NewFinder returns a Finder for a request that has been aborted conflicts times. The view must
-// stay pinned until the Finder's last call.
-func (v *View) NewFinder(r *pb.InternalRaftRequest, conflicts int) *Finder {
+// NewReadSetBuilder returns a ReadSetBuilder for a request that has been aborted conflicts times.
+// The view must stay pinned until the ReadSetBuilder's last call.
+func (v *View) NewReadSetBuilder(r *pb.InternalRaftRequest, conflicts int) *ReadSetBuilder {
 	maxFailures := minFailures
 	for range min(conflicts, 4) {
 		maxFailures *= failureGrowth
 	}
-	f := newFinder(v.keys.Reader, largeValueSize(v.store), r, maxFailures)
+	f := newReadSetBuilder(v.keys.Reader, largeValueSize(v.store), r, maxFailures)
 	f.view = v
-	f.predict = conflicts == 0 && r.Put == nil && len(f.keptPuts) > 0 && v.format >= format.Findings
+	f.predict = conflicts == 0 && r.Put == nil && len(f.keptPuts) > 0 && v.format >= format.ReadSets
 	if conflicts >= starvedConflicts && v.copiesMayOverflow() {
 		f.endStarvation(conflicts)
 	}
@@ -81,7 +81,7 @@ var markStarved = mark.Staged("a starved request has its values read while it is
 
 // endStarvation handles a request whose writers outrun the copies of hot keys. Any further read set
 // would conflict too.
-func (f *Finder) endStarvation(conflicts int) {
+func (f *ReadSetBuilder) endStarvation(conflicts int) {
 	size := 0
 	for _, d := range slices.Concat(f.compares, f.keptPuts) {
 		f.eval.Scan(mvcc.NewSpan(d.Key, d.End), func(v *store.Version) bool {
@@ -103,35 +103,35 @@ func (f *Finder) endStarvation(conflicts int) {
 	}
 }
 
-// WithFindings returns r with its read set. It runs all steps of a first attempt.
-func (v *View) WithFindings(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest, error) {
-	f := v.NewFinder(r, 0)
+// WithReadSet returns r with its read set. It runs all steps of a first attempt.
+func (v *View) WithReadSet(r *pb.InternalRaftRequest) (*pb.InternalRaftRequest, error) {
+	f := v.NewReadSetBuilder(r, 0)
 	for f.Step(math.MaxInt) {
 	}
 	return f.Request()
 }
 
-// ReadAhead reads the values that an envelope's requests without a read set may depend on, and
-// returns the errors. In Apply it would be too late to wait for a peer's copy. The envelope keeps
+// ReadAhead reads the values that a proposal's requests without a read set may depend on, and
+// returns the errors. In Apply it would be too late to wait for a peer's copy. The proposal keeps
 // the verdicts, so that Apply does not read those values again.
-func (m *Machine) ReadAhead(e *Envelope) (valueErrs []*ValueError) {
+func (m *Machine) ReadAhead(e *logentry.Proposal) (valueErrs []*store.ValueError) {
 	if m.store.AllInMemory() {
 		return nil
 	}
 	for i, r := range e.Requests {
-		if _, slow := m.NeedsFindings(r); !slow {
+		if _, slow := m.NeedsReadSet(r); !slow {
 			continue
 		}
-		if readSet, _ := entry.DecodeReadSet(r); readSet != nil && readSet.LargeSize != entry.NoLargeValues {
+		if readSet, _ := logentry.DecodeReadSet(r); readSet != nil && readSet.LargeSize != logentry.NoLargeValues {
 			continue
 		}
 		maxFailures := 1
 		if i > 0 {
 			maxFailures = math.MaxInt // earlier requests may remove any failing version
 		}
-		f := newFinder(m.keys.Reader(), largeValueSize(m.store), r, maxFailures)
+		f := newReadSetBuilder(m.keys.Reader(), largeValueSize(m.store), r, maxFailures)
 		f.Step(math.MaxInt)
-		entry.SetLocalReadSet(e, r, &entry.ReadSet{
+		logentry.SetLocalReadSet(e, r, &logentry.ReadSet{
 			Revision:  f.readSet.Revision,
 			LargeSize: f.readSet.LargeSize,
 			Runs:      f.readSet.Runs,
@@ -142,13 +142,13 @@ func (m *Machine) ReadAhead(e *Envelope) (valueErrs []*ValueError) {
 	return valueErrs
 }
 
-func newFinder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFailures int) *Finder {
-	f := &Finder{eval: evaluator{Reader: rd}, request: r, maxFailures: maxFailures}
-	f.readSet = entry.ReadSet{
-		Revision: rd.Revision(), LargeSize: largeSize, Runs: map[*pb.Compare][]entry.VerdictRun{},
+func newReadSetBuilder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFailures int) *ReadSetBuilder {
+	f := &ReadSetBuilder{eval: evaluator{Reader: rd}, request: r, maxFailures: maxFailures}
+	f.readSet = logentry.ReadSet{
+		Revision: rd.Revision(), LargeSize: largeSize, Runs: map[*pb.Compare][]logentry.VerdictRun{},
 	}
 	kept := map[string]bool{}
-	entry.VisitDependencies(r, func(d entry.Dependency) {
+	logentry.VisitDependencies(r, func(d logentry.Dependency) {
 		switch {
 		case d.Compare == nil && !kept[string(d.Key)]:
 			f.keptPuts, kept[string(d.Key)] = append(f.keptPuts, d), true
@@ -162,15 +162,15 @@ func newFinder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFail
 var markReadSetInSteps = mark.New("building a read set takes more than one step")
 
 // Step reads about budget bytes, and reports whether more remain. It may wait for the disk.
-func (f *Finder) Step(budget int) (more bool) {
+func (f *ReadSetBuilder) Step(budget int) (more bool) {
 	for budget > 0 && len(f.compares) > 0 {
 		budget = f.stepCompare(budget)
 	}
 	if f.predict && len(f.compares) == 0 {
 		f.skipUntaken()
 	}
-	// Kept values that fit the read set are read in one step, so that a Finder that waits between
-	// steps holds none in memory.
+	// Kept values that fit the read set are read in one step, so that a ReadSetBuilder that waits
+	// between steps holds none in memory.
 	for ; budget > 0 && len(f.keptPuts) > 0; f.keptPuts = f.keptPuts[1:] {
 		read := f.readKeptValue(f.keptPuts[0].Key)
 		if f.coversNothing() {
@@ -194,7 +194,7 @@ var markUntaken = mark.Rare("a read set omits the kept values of an untaken bran
 // skipUntaken omits the values that only untaken branches keep. If the transaction takes such a
 // branch after all, it is aborted, as for any value that its read set lacks. The retry carries all
 // branches, so a compare that keeps changing cannot starve it.
-func (f *Finder) skipUntaken() {
+func (f *ReadSetBuilder) skipUntaken() {
 	eval := evaluator{Reader: f.eval.Reader, readSet: &f.readSet, copies: &f.view.copies}
 	taken := map[string]bool{}
 	eval.collectKeptKeys(f.request.Txn, taken)
@@ -230,15 +230,15 @@ func (e *evaluator) collectKeptKeys(r *pb.TxnRequest, keys map[string]bool) {
 }
 
 // coversNothing reports whether the entry will carry no verdicts or values.
-func (f *Finder) coversNothing() bool { return f.starved || f.bytes > maxReadSetBytes }
+func (f *ReadSetBuilder) coversNothing() bool { return f.starved || f.bytes > maxReadSetBytes }
 
 // stepCompare continues the first compare, and returns the remaining budget.
-func (f *Finder) stepCompare(budget int) int {
+func (f *ReadSetBuilder) stepCompare(budget int) int {
 	d, done := &f.compares[0], true
 	f.eval.Scan(mvcc.NewSpan(d.Key, d.End), func(v *store.Version) bool {
 		switch {
 		case f.failures >= f.maxFailures:
-			f.recordVerdict(d.Compare, v, entry.NotRead)
+			f.recordVerdict(d.Compare, v, logentry.NotRead)
 			return false
 		case budget <= 0:
 			d.Key = v.Key()
@@ -250,11 +250,11 @@ func (f *Finder) stepCompare(budget int) int {
 		f.recordError(err)
 		switch {
 		case err != nil:
-			f.recordVerdict(d.Compare, v, entry.NotRead)
+			f.recordVerdict(d.Compare, v, logentry.NotRead)
 		case passes:
-			f.recordVerdict(d.Compare, v, entry.Pass)
+			f.recordVerdict(d.Compare, v, logentry.Pass)
 		default:
-			f.recordVerdict(d.Compare, v, entry.Fail)
+			f.recordVerdict(d.Compare, v, logentry.Fail)
 			f.failures++
 		}
 		return true
@@ -267,19 +267,19 @@ func (f *Finder) stepCompare(budget int) int {
 }
 
 // recordVerdict starts a run, unless the last one has the same verdict.
-func (f *Finder) recordVerdict(c *pb.Compare, v *store.Version, verdict entry.Verdict) {
-	runs, last := f.readSet.Runs[c], entry.Pass
+func (f *ReadSetBuilder) recordVerdict(c *pb.Compare, v *store.Version, verdict logentry.Verdict) {
+	runs, last := f.readSet.Runs[c], logentry.Pass
 	if len(runs) > 0 {
 		last = runs[len(runs)-1].Verdict
 	}
 	if verdict != last {
-		f.readSet.Runs[c] = append(runs, entry.VerdictRun{Start: v.Key(), Verdict: verdict})
+		f.readSet.Runs[c] = append(runs, logentry.VerdictRun{Start: v.Key(), Verdict: verdict})
 		f.bytes += len(v.Key()) + 2
 	}
 }
 
 // readKeptValue adds key's value to the read set if it is large, and returns the bytes read.
-func (f *Finder) readKeptValue(key []byte) int {
+func (f *ReadSetBuilder) readKeptValue(key []byte) int {
 	v := f.eval.Get(key)
 	if v == nil || v.ValueSize() < f.readSet.LargeSize {
 		return 0
@@ -287,7 +287,7 @@ func (f *Finder) readKeptValue(key []byte) int {
 	value, err := f.eval.Value(v)
 	f.recordError(err)
 	if err == nil {
-		f.readSet.Kept = append(f.readSet.Kept, entry.KeptValue{
+		f.readSet.Kept = append(f.readSet.Kept, logentry.KeptValue{
 			Key: key, Value: value, ModRevision: v.Main(),
 		})
 		f.bytes += len(key) + len(value)
@@ -296,9 +296,9 @@ func (f *Finder) readKeptValue(key []byte) int {
 }
 
 // recordError records a failed read. Reading continues, so that one pass finds all corrupt values.
-func (f *Finder) recordError(err error) {
+func (f *ReadSetBuilder) recordError(err error) {
 	if err != nil {
-		f.valueErrs = append(f.valueErrs, err.(*ValueError))
+		f.valueErrs = append(f.valueErrs, err.(*store.ValueError))
 	}
 }
 
@@ -308,16 +308,16 @@ func (f *Finder) recordError(err error) {
 // An entry cannot carry a read set in older format versions, if it is too large, or if the request
 // is starved. All members then read while applying, and would exit at a lost value. So such a
 // request is rejected if any value that it might need is unreadable.
-func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
+func (f *ReadSetBuilder) Request() (*pb.InternalRaftRequest, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	r, hasReadSets := f.request, f.view.format >= format.Findings
+	r, hasReadSets := f.request, f.view.format >= format.ReadSets
 	if len(f.valueErrs) > 0 && (!hasReadSets || f.coversNothing() || !f.isSufficient()) {
 		return nil, f.valueErrs[0]
 	}
 	if f.coversNothing() {
-		f.readSet = entry.ReadSet{Revision: f.readSet.Revision, LargeSize: entry.NoLargeValues}
+		f.readSet = logentry.ReadSet{Revision: f.readSet.Revision, LargeSize: logentry.NoLargeValues}
 	}
 	out := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}
 	if hasReadSets {
@@ -327,19 +327,19 @@ func (f *Finder) Request() (*pb.InternalRaftRequest, error) {
 }
 
 // isSufficient reports whether the read set decides the request, provided that nothing changes.
-func (f *Finder) isSufficient() bool {
+func (f *ReadSetBuilder) isSufficient() bool {
 	eval := evaluator{Reader: f.eval.Reader, readSet: &f.readSet, copies: &f.view.copies}
 	return f.request.Put == nil && eval.canEvaluate(f.request.Txn)
 }
 
-// ErrPutOff aborts a request on a read set conflict: a large value that it depends on has changed.
+// ErrDeferred aborts a request on a read set conflict: a large value that it depends on has changed.
 // The request has had no effect, and should be proposed again with a new read set.
-var ErrPutOff = errors.New("statemachine: a value has changed since the proposer read it")
+var ErrDeferred = errors.New("statemachine: a value has changed since the proposer read it")
 
-// NeedsFindings reports whether a request needs a read set before it is proposed, and whether
+// NeedsReadSet reports whether a request needs a read set before it is proposed, and whether
 // building it may wait for the disk or take long.
-func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
-	entry.VisitDependencies(r, func(d entry.Dependency) {
+func (m *Machine) NeedsReadSet(r *pb.InternalRaftRequest) (needs, slow bool) {
+	logentry.VisitDependencies(r, func(d logentry.Dependency) {
 		if !d.MayReadLarge(largeValueSize(m.store)) {
 			return
 		}
@@ -350,11 +350,11 @@ func (m *Machine) NeedsFindings(r *pb.InternalRaftRequest) (needs, slow bool) {
 	return needs, slow
 }
 
-// LacksFindings reports whether a request needs a read set, and has none.
-func (m *Machine) LacksFindings(r *pb.InternalRaftRequest) bool {
-	needs, _ := m.NeedsFindings(r)
+// LacksReadSet reports whether a request needs a read set, and has none.
+func (m *Machine) LacksReadSet(r *pb.InternalRaftRequest) bool {
+	needs, _ := m.NeedsReadSet(r)
 	return needs && len(r.ProtoReflect().GetUnknown()) == 0
 }
 
 // largeValueSize returns the minimum size in bytes of a large value on this member.
-func largeValueSize(s *store.Store) int { return cmp.Or(s.LongFrom(), entry.NoLargeValues) }
+func largeValueSize(s *store.Store) int { return cmp.Or(s.LargeValueSize(), logentry.NoLargeValues) }

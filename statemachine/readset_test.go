@@ -10,6 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 func compareAll(result pb.Compare_CompareResult, value string) *pb.InternalRaftRequest {
@@ -28,15 +30,15 @@ func keeping(keys ...string) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{Txn: r}
 }
 
-// found is a request with its findings, as it comes out of the log.
+// found is a request with its read set, as it comes out of the log.
 func (g *filedMachine) found(r *pb.InternalRaftRequest) *pb.InternalRaftRequest {
 	g.t.Helper()
 	g.files.writeOut(g.m)
-	with, err := g.m.Publish().WithFindings(r)
+	with, err := g.m.Publish().WithReadSet(r)
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	e, err := Decode(NewBatch(Origin{}, []*pb.InternalRaftRequest{with}).Encode(format.Newest), format.Newest)
+	e, err := logentry.Decode(logentry.NewBatch(logentry.Origin{}, []*pb.InternalRaftRequest{with}).Encode(format.Newest), format.Newest)
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -48,12 +50,12 @@ func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads i
 	g.files.writeOut(g.m)
 	g.files.reads = 0
 	index, _ := g.m.Applied()
-	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
-	results, _ := g.m.Apply(index+1, 1, NewBatch(origin, []*pb.InternalRaftRequest{r}), true)
+	origin := logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
+	results, _ := g.m.Apply(index+1, 1, logentry.NewBatch(origin, []*pb.InternalRaftRequest{r}), true)
 	return results[0], g.files.reads
 }
 
-func TestFindings_DecideACompareOfARange(t *testing.T) {
+func TestReadSet_DecideACompareOfARange(t *testing.T) {
 	const keys = 3 * minFailures
 	each := func(g *filedMachine, from, to int, value string) {
 		for i := from; i < to; i++ {
@@ -71,8 +73,8 @@ func TestFindings_DecideACompareOfARange(t *testing.T) {
 		{"a long one has changed", 0, func(g *filedMachine) { each(g, 5, 6, "long value") }, "put off"},
 		{"but another one fails", 1, func(g *filedMachine) { each(g, 5, 6, "long value") }, "false"},
 		{"a short one has come that fails", 0, func(g *filedMachine) { each(g, 5, 6, "a") }, "false"},
-		{"all that fail are mended", minFailures - 1, func(g *filedMachine) { each(g, 0, minFailures, "z") }, "true"},
-		{"all that were read are mended", keys, func(g *filedMachine) { each(g, 0, minFailures, "z") }, "put off"},
+		{"all that fail are repaired", minFailures - 1, func(g *filedMachine) { each(g, 0, minFailures, "z") }, "true"},
+		{"all that were read are repaired", keys, func(g *filedMachine) { each(g, 0, minFailures, "z") }, "put off"},
 	} {
 		g := newFiledMachine(t, 5)
 		each(g, 0, keys, "long value")
@@ -81,7 +83,7 @@ func TestFindings_DecideACompareOfARange(t *testing.T) {
 		c.meanwhile(g)
 		result, reads := g.answer(r)
 		got := "put off"
-		if result.Err != ErrPutOff {
+		if result.Err != ErrDeferred {
 			got = fmt.Sprint(result.Response.(*pb.TxnResponse).GetSucceeded())
 		}
 		if got != c.want || reads > 0 {
@@ -97,13 +99,13 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 		g.put("k", "first value")
 		r := g.found(request)
 		g.put("k", "second value")
-		if result, _ := g.answer(r); result.Err != ErrPutOff || g.m.Revision() != 3 {
+		if result, _ := g.answer(r); result.Err != ErrDeferred || g.m.Revision() != 3 {
 			t.Fatalf("error %v, revision %d", result.Err, g.m.Revision())
 		}
 		r = g.found(request)
 		g.put("k", "third value")
 		g.put("k2", "a new value")
-		restored, err := RestoreWith(bytes.NewReader(g.snapshot()), format.Newest, Outside{From: 5, Files: &g.files})
+		restored, err := RestoreWith(bytes.NewReader(g.snapshot()), format.Newest, store.External{From: 5, Files: &g.files})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +132,7 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 	g.put("other", "")
 	r := g.found(compareAll(pb.Compare_LESS, "z"))
 	g.put("k", "a long value")
-	if result, _ := g.answer(r); result.Err != ErrPutOff {
+	if result, _ := g.answer(r); result.Err != ErrDeferred {
 		t.Fatal(result)
 	}
 	copied := func() (sum int) {
@@ -159,7 +161,7 @@ func TestContested_IsBoundedAndKeepsNothingThatIsDeleted(t *testing.T) {
 }
 
 // A transaction that keeps very much is not refused. It is treated as those of older formats are.
-func TestFindings_ThatAreTooLargeAreLeftOut(t *testing.T) {
+func TestReadSet_ThatAreTooLargeAreLeftOut(t *testing.T) {
 	g := newFiledMachine(t, 5)
 	var keys []string
 	for i := range maxReadSetBytes>>20 + 1 {
@@ -170,17 +172,17 @@ func TestFindings_ThatAreTooLargeAreLeftOut(t *testing.T) {
 	request.Txn.Compare = compareAll(pb.Compare_GREATER, "a").Txn.Compare
 	r := g.found(request)
 	g.files.lost = true
-	if n := len(g.m.ReadAhead(&Envelope{Requests: []*pb.InternalRaftRequest{r}})); n < len(keys) {
+	if n := len(g.m.ReadAhead(&logentry.Proposal{Requests: []*pb.InternalRaftRequest{r}})); n < len(keys) {
 		t.Errorf("%d values are found damaged", n)
 	}
 	g.files.lost = false
-	if result, _ := g.answer(r); result.Err != nil || !result.Response.(*pb.TxnResponse).GetSucceeded() || RequestSize(r) > 1000 {
-		t.Errorf("a request of %d bytes: %v, error %v", RequestSize(r), result.Response, result.Err)
+	if result, _ := g.answer(r); result.Err != nil || !result.Response.(*pb.TxnResponse).GetSucceeded() || logentry.RequestSize(r) > 1000 {
+		t.Errorf("a request of %d bytes: %v, error %v", logentry.RequestSize(r), result.Response, result.Err)
 	}
 }
 
 // An entry of format 10 is read the same way by each later build.
-func TestFindings_EncodingStays(t *testing.T) {
+func TestReadSet_EncodingStays(t *testing.T) {
 	g := newFiledMachine(t, 5)
 	g.put("k", "a long value")
 	request := keeping("k")
@@ -188,7 +190,7 @@ func TestFindings_EncodingStays(t *testing.T) {
 	request.Txn.Failure = request.Txn.Success
 	const want = "\xc2\xb2\x04\x17" + "\x02\x05" + "\x01\x01k\x01" + "\x01\x01k\x02\x0ca long value"
 	if got := string(g.found(request).ProtoReflect().GetUnknown()); got != want {
-		t.Errorf("findings %q, want %q", got, want)
+		t.Errorf("read sets %q, want %q", got, want)
 	}
 	if got := string(hotRange{"k", "l", 5, lifetime{3, 70}}.append(nil)); got != "\x01k\x01l\x05\x06\x8c\x01" {
 		t.Errorf("a contest is %q", got)
@@ -221,8 +223,8 @@ func TestContested_TheOldestMakeRoom(t *testing.T) {
 	}
 }
 
-// However the steps fall, each value is read once, and the findings are the same.
-func TestFinder_InSteps(t *testing.T) {
+// However the steps fall, each value is read once, and the read sets are the same.
+func TestReadSetBuilder_InSteps(t *testing.T) {
 	g := newFiledMachine(t, 5)
 	const keys = 12
 	for i := range keys {
@@ -232,7 +234,7 @@ func TestFinder_InSteps(t *testing.T) {
 	request.Txn.Compare = append(compareAll(pb.Compare_GREATER, "b").Txn.Compare, compareAll(pb.Compare_LESS, "b").Txn.Compare...)
 	want := g.found(request).ProtoReflect().GetUnknown()
 	all := g.files.reads
-	f, steps := g.m.Publish().NewFinder(request, 0), 1
+	f, steps := g.m.Publish().NewReadSetBuilder(request, 0), 1
 	for g.files.reads = 0; f.Step(1); steps++ {
 		if g.files.reads > steps {
 			t.Fatalf("%d reads in %d steps", g.files.reads, steps)
@@ -243,7 +245,7 @@ func TestFinder_InSteps(t *testing.T) {
 	}
 }
 
-// A compare without findings has its range read once: ahead, and not again as it is applied.
+// A compare without a read set has its range read once: ahead, and not again as it is applied.
 func TestReadAhead_ReadsACompareOnce(t *testing.T) {
 	g := newFiledMachine(t, 5)
 	const keys = 20
@@ -253,8 +255,8 @@ func TestReadAhead_ReadsACompareOnce(t *testing.T) {
 	g.files.writeOut(g.m)
 	index, _ := g.m.Applied()
 	changed := &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k5"), Value: []byte("a long value")}}
-	origin := Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
-	e := NewBatch(origin, []*pb.InternalRaftRequest{
+	origin := logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
+	e := logentry.NewBatch(origin, []*pb.InternalRaftRequest{
 		compareAll(pb.Compare_GREATER, "b"), changed, compareAll(pb.Compare_GREATER, "b")})
 	g.files.reads = 0
 	g.m.ReadAhead(e)
@@ -273,7 +275,7 @@ func unlessFlag(keys ...string) *pb.InternalRaftRequest {
 	return r
 }
 
-func TestFinder_CarriesOnlyTheTakenBranch(t *testing.T) {
+func TestReadSetBuilder_CarriesOnlyTheTakenBranch(t *testing.T) {
 	nested := &pb.InternalRaftRequest{Txn: &pb.TxnRequest{Success: []*pb.RequestOp{
 		{Request: &pb.RequestOp_RequestTxn{RequestTxn: unlessFlag("k").Txn}},
 	}}}
@@ -283,23 +285,23 @@ func TestFinder_CarriesOnlyTheTakenBranch(t *testing.T) {
 		g.put("other", strings.Repeat("v", 10_000))
 		r := g.found(request)
 		result, reads := g.answer(r)
-		if result.Err != nil || reads > 0 || g.m.Revision() != 4 || RequestSize(r) > 200 {
+		if result.Err != nil || reads > 0 || g.m.Revision() != 4 || logentry.RequestSize(r) > 200 {
 			t.Errorf("%d bytes: error %v, %d reads, revision %d",
-				RequestSize(r), result.Err, reads, g.m.Revision())
+				logentry.RequestSize(r), result.Err, reads, g.m.Revision())
 		}
 
 		// A wrong prediction has no effect.
 		r = g.found(request)
 		g.put("flag", "1")
 		result, reads = g.answer(r)
-		if result.Err != ErrPutOff || reads > 0 || g.m.Revision() != 5 {
+		if result.Err != ErrDeferred || reads > 0 || g.m.Revision() != 5 {
 			t.Errorf("error %v, %d reads, revision %d", result.Err, reads, g.m.Revision())
 		}
 	}
 }
 
-// Members read on the spot for oversized findings, in whichever branch they take.
-func TestFinder_OversizedFindingsCheckAllBranches(t *testing.T) {
+// Members read on the spot for oversized read sets, in whichever branch they take.
+func TestReadSetBuilder_OversizedReadSetCheckAllBranches(t *testing.T) {
 	g := newFiledMachine(t, 5)
 	g.put("other", "a long value")
 	g.files.writeOut(g.m)
@@ -309,11 +311,11 @@ func TestFinder_OversizedFindingsCheckAllBranches(t *testing.T) {
 		g.put(keys[i], strings.Repeat("v", 1<<20))
 	}
 	g.files.lost = true
-	f := g.m.Publish().NewFinder(unlessFlag(keys...), 0)
+	f := g.m.Publish().NewReadSetBuilder(unlessFlag(keys...), 0)
 	for f.Step(math.MaxInt) {
 	}
 	_, err := f.Request()
-	if lost, _ := err.(*ValueError); lost == nil || string(lost.Key) != "other" {
+	if lost, _ := err.(*store.ValueError); lost == nil || string(lost.Key) != "other" {
 		t.Errorf("error %v, want one about the key of the untaken branch", err)
 	}
 }

@@ -1,11 +1,15 @@
 package statemachine
 
+import (
+	"github.com/detcd/detcd/statemachine/logentry"
+)
+
 import "slices"
 
-// Refound makes the state the start of a new cluster with these members, for disaster recovery. It
+// RecoverAsNew makes the state the start of a new cluster with these members, for disaster recovery. It
 // keeps all client data. It drops the old members and their sessions, as none of their proposals
 // can reach the new cluster. confState is as for SetConfState.
-func (m *Machine) Refound(members []MemberInfo, confState []byte) {
+func (m *Machine) RecoverAsNew(members []logentry.MemberInfo, confState []byte) {
 	for _, s := range m.sessions.Rows() {
 		m.sessions.Delete(s)
 	}
@@ -19,10 +23,10 @@ func (m *Machine) Refound(members []MemberInfo, confState []byte) {
 		o.PeerURLs, o.ClientURLs = slices.Clone(o.PeerURLs), slices.Clone(o.ClientURLs)
 		m.members.Put(o)
 	}
-	m.departing, m.shipping = nil, Shipping{} // the new cluster starts its own backup series
+	m.departing, m.backup = nil, BackupProgress{} // the new cluster starts its own backup series
 	// The old cluster may have aborted or completed its promotion since.
 	if m.following.Phase.Promoting() {
-		m.following.enter(Thawing)
+		m.following.enter(logentry.Thawing)
 	}
 	m.SetConfState(confState)
 }
@@ -34,10 +38,10 @@ func (m *Machine) Rebase(index, term uint64) {
 	m.changed = true
 }
 
-// Disown drops the rest of the old cluster's identity, for a new cluster with none of its members:
+// ResetClusterIdentity drops the rest of the old cluster's identity, for a new cluster with none of its members:
 // alarms, cluster version, downgrade and shadow state. tokenKey replaces the token signing key, if
 // authentication is enabled.
-func (m *Machine) Disown(tokenKey []byte) {
+func (m *Machine) ResetClusterIdentity(tokenKey []byte) {
 	for _, a := range m.alarms.Rows() {
 		m.alarms.Delete(a)
 	}

@@ -7,23 +7,23 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// A value in a file can be corrupt. The reader that detects this calls Outside.Damaged. A version
+// A value in a file can be corrupt. The reader that detects this calls External.Damaged. A version
 // has the same value on all members, so a peer can supply a copy.
 
 // CheckValues scrubs about budget bytes of values in files. from is 0 or the previous call's next,
 // which is 0 at the end. err is the ValueError of the first corrupt value; each one is reported to
-// Outside.Damaged. The view must be pinned. Any goroutine may call it. It waits for the disk.
+// External.Damaged. The view must be pinned. Any goroutine may call it. It waits for the disk.
 func (v *View) CheckValues(from uint32, budget int64) (next uint32, err error) {
 	return v.keys.CheckValues(from, budget)
 }
 
 // ValueAt returns the encoded key-value that was written at rev, or nil. Any goroutine may call it.
 // It waits for the disk.
-func (v *View) ValueAt(key []byte, rev Revision) ([]byte, error) {
+func (v *View) ValueAt(key []byte, rev store.Revision) ([]byte, error) {
 	ver := v.keys.VersionAt(key, rev)
 	if ver == nil || ver.Deleted() {
 		return nil, nil
@@ -31,21 +31,21 @@ func (v *View) ValueAt(key []byte, rev Revision) ([]byte, error) {
 	return v.store.Whole(ver)
 }
 
-// Lacks returns the size in bytes of a version's key-value if it is only in a file, or else 0.
-func (m *Machine) Lacks(key []byte, rev Revision) int {
+// FileOnlyBytes returns the size in bytes of a version's key-value if it is only in a file, or else 0.
+func (m *Machine) FileOnlyBytes(key []byte, rev store.Revision) int {
 	if v := m.keys.VersionAt(key, rev); v != nil && !m.store.InMemory(v) {
 		return v.Size()
 	}
 	return 0
 }
 
-// Mend repairs a corrupt value with a copy. It returns false if the copy does not match.
-func (m *Machine) Mend(key []byte, rev Revision, kv []byte) bool {
+// RepairValue repairs a corrupt value with a copy. It returns false if the copy does not match.
+func (m *Machine) RepairValue(key []byte, rev store.Revision, kv []byte) bool {
 	v := m.keys.VersionAt(key, rev)
 	if v == nil || m.store.InMemory(v) {
 		return true // no repair is needed any more
 	}
-	return m.store.Mend(v, kv)
+	return m.store.RepairValue(v, kv)
 }
 
 // LastNamedFile returns the highest value file number that the restored snapshot references. That
@@ -62,7 +62,7 @@ type Loss struct {
 
 // LostValue is an unreadable value.
 type LostValue struct {
-	*ValueError
+	*store.ValueError
 	// Present is set if this is the key's current value.
 	Present bool
 }
@@ -114,7 +114,7 @@ func (v *View) Loss() (l Loss) {
 			// The changes of the compact revision itself can still be watched.
 			l.Compact = max(l.Compact, f.Mod, l.Values[i].Revision.Main+1)
 		}
-		var valueErr *ValueError
+		var valueErr *store.ValueError
 		if _, err := v.store.WholeOf(c); errors.As(err, &valueErr) {
 			newest[string(f.Key)] = len(l.Values)
 			l.Values = append(l.Values, LostValue{valueErr, true})
@@ -127,9 +127,9 @@ func (v *View) Loss() (l Loss) {
 	return l
 }
 
-// Drop removes lost values, for the start of a new cluster. As a client could, it deletes the keys
+// DropLostValues removes lost values, for the start of a new cluster. As a client could, it deletes the keys
 // in one revision, and compacts past the last lost value. So reads and watches see no gaps.
-func (m *Machine) Drop(l Loss) {
+func (m *Machine) DropLostValues(l Loss) {
 	if !l.Any() {
 		return
 	}

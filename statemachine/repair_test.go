@@ -20,14 +20,14 @@ type filedMachine struct {
 // newFiledMachine keeps values of so many bytes or more outside of the blocks.
 func newFiledMachine(t testing.TB, from int) *filedMachine {
 	g := &filedMachine{grown: grown{t: t, m: New()}}
-	g.m.KeepOutside(Outside{From: from, Files: &g.files})
+	g.m.SetExternal(store.External{From: from, Files: &g.files})
 	g.m.setFormat(format.Newest)
 	return g
 }
 
 // Members ask each other for any version that they ever had. One that a compaction has hidden is
 // found until it is removed, and then it is not there: no link is followed to where it was.
-func TestMend_AsksForCompactedVersions(t *testing.T) {
+func TestRepairValue_AsksForCompactedVersions(t *testing.T) {
 	for _, versions := range []int{3, 20 * store.LinkEvery} {
 		g, key := newFiledMachine(t, 1), []byte("k")
 		for i := range versions {
@@ -37,13 +37,13 @@ func TestMend_AsksForCompactedVersions(t *testing.T) {
 		look := func(oldest int64) {
 			t.Helper()
 			for rev := int64(2); rev <= g.m.Revision(); rev++ {
-				at, there := Revision{Main: rev}, rev >= oldest
+				at, there := store.Revision{Main: rev}, rev >= oldest
 				kv, err := g.m.Publish().ValueAt(key, at)
 				if err != nil || there != (kv != nil) || there && !bytes.Equal(kv, g.files.kvs[rev-2]) {
 					t.Fatalf("revision %d, the oldest is %d: %q, error %v", rev, oldest, kv, err)
 				}
-				if lacks, mended := g.m.Lacks(key, at) > 0, g.m.Mend(key, at, nil); lacks != there || mended == there {
-					t.Fatalf("revision %d, the oldest is %d: lacks %v, mended %v", rev, oldest, lacks, mended)
+				if lacks, repaired := g.m.FileOnlyBytes(key, at) > 0, g.m.RepairValue(key, at, nil); lacks != there || repaired == there {
+					t.Fatalf("revision %d, the oldest is %d: lacks %v, repaired %v", rev, oldest, lacks, repaired)
 				}
 			}
 		}
@@ -56,7 +56,7 @@ func TestMend_AsksForCompactedVersions(t *testing.T) {
 }
 
 // A backup has all changes of the compacted revision, also of a key that did not outlast it.
-func TestMend_FindsWhatTheCompactedRevisionPutAndDeleted(t *testing.T) {
+func TestRepairValue_FindsWhatTheCompactedRevisionPutAndDeleted(t *testing.T) {
 	g, key := newFiledMachine(t, 1), []byte("k")
 	put := &pb.PutRequest{Key: key, Value: []byte("value")}
 	remove := &pb.DeleteRangeRequest{Key: key, RangeEnd: []byte{0}}
@@ -67,16 +67,16 @@ func TestMend_FindsWhatTheCompactedRevisionPutAndDeleted(t *testing.T) {
 	g.files.writeOut(g.m)
 	g.compact(2)
 	g.settle(100)
-	at := Revision{Main: 2}
+	at := store.Revision{Main: 2}
 	kv, err := g.m.Publish().ValueAt(key, at)
-	if err != nil || kv == nil || g.m.Lacks(key, at) == 0 {
-		t.Fatalf("the value is %q, and %d bytes are in files: %v", kv, g.m.Lacks(key, at), err)
+	if err != nil || kv == nil || g.m.FileOnlyBytes(key, at) == 0 {
+		t.Fatalf("the value is %q, and %d bytes are in files: %v", kv, g.m.FileOnlyBytes(key, at), err)
 	}
 	g.files.lost = true
 	if _, err := g.m.Publish().CheckValues(0, 1<<20); err == nil {
 		t.Error("the scrub does not find the damage")
 	}
-	if !g.m.Mend(key, at, kv) || g.m.Lacks(key, at) > 0 {
-		t.Error("it is not mended")
+	if !g.m.RepairValue(key, at, kv) || g.m.FileOnlyBytes(key, at) > 0 {
+		t.Error("it is not repaired")
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/entry"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/pbfield"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -97,14 +97,14 @@ const reserveField = 1000
 
 // RaiseNoSpace returns the request that raises a member's NOSPACE alarm. Before format.Reserve the
 // alarm has no reserve.
-func RaiseNoSpace(member MemberID, version format.Version, reserve int64) *pb.InternalRaftRequest {
+func RaiseNoSpace(member logentry.MemberID, version format.Version, reserve int64) *pb.InternalRaftRequest {
 	a := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE}
 	if version >= format.Reserve {
 		field := protowire.AppendTag(nil, reserveField, protowire.VarintType)
 		a.ProtoReflect().SetUnknown(protowire.AppendVarint(field, uint64(max(1, reserve))))
 	}
 	r := &pb.InternalRaftRequest{Alarm: a}
-	Itself.Sign(r)
+	MemberCaller.Sign(r)
 	return r
 }
 
@@ -273,7 +273,7 @@ func (m *Machine) updateReserves(change func(*reserve)) {
 
 // LacksAlarm reports whether a member without free space should raise its alarm with this reserve:
 // the alarm is not active, has no reserve, or has a larger one left.
-func (v *View) LacksAlarm(member MemberID, reserve int64) bool {
+func (v *View) LacksAlarm(member logentry.MemberID, reserve int64) bool {
 	a, raised := v.alarms.Get(alarm{kind: pb.AlarmType_NOSPACE, member: member})
 	if !raised || v.format < format.Reserve {
 		return !raised
@@ -281,10 +281,10 @@ func (v *View) LacksAlarm(member MemberID, reserve int64) bool {
 	return a.reserve.bytes == 0 || a.reserve.remaining() > reserve
 }
 
-// Spares reports whether a NOSPACE alarm is active, and its reserve would still allow a write. It
+// ReserveAllows reports whether a NOSPACE alarm is active, and its reserve would still allow a write. It
 // does not wait for the disk: a transaction that compares values passes, and is checked when
 // applied.
-func (v *View) Spares(r *pb.InternalRaftRequest) bool {
+func (v *View) ReserveAllows(r *pb.InternalRaftRequest) bool {
 	raised := false
 	v.eachNoSpaceAlarm(func(alarm) bool {
 		raised = true
@@ -298,7 +298,7 @@ func (v *View) Spares(r *pb.InternalRaftRequest) bool {
 	case r.GetPut() != nil:
 		onlyUpdates = cost.addPut(&v.keys.Reader, r.Put)
 	case r.GetTxn() != nil:
-		if entry.ComparesValues(r.Txn) {
+		if logentry.ComparesValues(r.Txn) {
 			return true
 		}
 		t := txnRun{before: evaluator{Reader: v.keys.Reader}}

@@ -15,12 +15,13 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // raiseTo makes a format version the machine's.
 func (m *member) raiseTo(tb testing.TB, to format.Version) {
 	tb.Helper()
-	if _, fresh := m.propose(statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: m.index + 1}, Raise: to}); !fresh {
+	if _, fresh := m.propose(logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: m.index + 1}, Raise: to}); !fresh {
 		tb.Fatalf("the format version is not raised to %d", to)
 	}
 }
@@ -66,8 +67,8 @@ func TestReserve_WhatIsStoredWhileSpaceIsOut(t *testing.T) {
 	} {
 		m := fullMember(t, 100_000)
 		before, view := m.Revision(), m.Publish()
-		if stores := s.r.GetDeleteRange() == nil && !strings.Contains(s.what, "deletion"); stores && view.Spares(s.r) != (s.want == nil) {
-			t.Errorf("%s: the view says %v", s.what, view.Spares(s.r))
+		if stores := s.r.GetDeleteRange() == nil && !strings.Contains(s.what, "deletion"); stores && view.ReserveAllows(s.r) != (s.want == nil) {
+			t.Errorf("%s: the view says %v", s.what, view.ReserveAllows(s.r))
 		}
 		if got := m.do(t, s.r); got.Err != s.want {
 			t.Errorf("%s: %v, want %v", s.what, got.Err, s.want)
@@ -171,13 +172,13 @@ func TestReserve_IsAsTheModelSays(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		machine, naive := statemachine.New(), model.New()
 		index := uint64(0)
-		apply := func(e *statemachine.Envelope) statemachine.Result {
+		apply := func(e *logentry.Proposal) statemachine.Result {
 			index++
-			e.Origin = statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index}
+			e.Origin = logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index}
 			results, _ := machine.Apply(index, 1, e, true)
 			return results[0]
 		}
-		apply(&statemachine.Envelope{Raise: format.Newest})
+		apply(&logentry.Proposal{Raise: format.Newest})
 		for range rapid.IntRange(1, 80).Draw(t, "requests") {
 			r := world{rev: naive.Revision(), compacted: naive.CompactRevision()}.genRequest(t)
 			switch rapid.IntRange(0, 11).Draw(t, "alarm") {
@@ -187,13 +188,13 @@ func TestReserve_IsAsTheModelSays(t *testing.T) {
 				action := pb.AlarmRequest_AlarmAction(rapid.IntRange(1, 2).Draw(t, "action"))
 				r = &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: action, Alarm: pb.AlarmType_NOSPACE, MemberID: rapid.Uint64Range(1, 2).Draw(t, "whose")}}
 			}
-			if r.Txn != nil && statemachine.CheckTxn(r.Txn, 128) != nil || r.Put != nil && statemachine.CheckPut(r.Put) != nil {
+			if r.Txn != nil && logentry.CheckTxn(r.Txn, 128) != nil || r.Put != nil && logentry.CheckPut(r.Put) != nil {
 				continue // such a request is never proposed
 			}
 			view := machine.Publish()
-			up, spares := len(view.Alarms()) > 0, view.Spares(r)
+			up, spares := len(view.Alarms()) > 0, view.ReserveAllows(r)
 			want, wantErr := naive.Apply(r)
-			got := apply(&statemachine.Envelope{Requests: []*pb.InternalRaftRequest{proto.CloneOf(r)}})
+			got := apply(&logentry.Proposal{Requests: []*pb.InternalRaftRequest{proto.CloneOf(r)}})
 			if got.Err != wantErr || wantErr == nil && !proto.Equal(got.Response, want) {
 				t.Fatalf("%v\n got %v, %v\nwant %v, %v", r, got.Response, got.Err, want, wantErr)
 			}

@@ -1,8 +1,8 @@
 package statemachine
 
 import (
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // Unread holds a response's pending reads of values that are not in memory. Apply selects the

@@ -12,7 +12,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // coldValues is how many values TestUnread_ReadsEachValueOnce has in the files.
@@ -35,14 +35,14 @@ func TestUnread_ReadsEachValueOnce(t *testing.T) {
 }
 
 // The steps of a request grow no faster than the values that it touches. The coverage counters count
-// them: no statement of this package, its internal ones or the store runs more than some times for
+// them: no statement of this package or its subpackages runs more than some times for
 // each value.
 func TestUnread_StepsGrowWithTheValues(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	const stepsMost = 500 * coldValues // to search a list for each takes thousands
 	profile := filepath.Join(t.TempDir(), "steps")
 	test := exec.Command("go", "test", "-vet=off", "-covermode=count",
-		"-coverpkg=.,./store,./internal/...",
+		"-coverpkg=.,./store,./codec,./inspect,./logentry,./mvcc,./table",
 		"-coverprofile="+profile, "-run=^TestUnread_ReadsEachValueOnce$")
 	if out, err := test.CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)

@@ -12,9 +12,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -27,11 +27,11 @@ func snapshotError(format string, args ...any) error {
 
 // Restore reads a snapshot, and returns its machine. It verifies the order, the record count, the
 // checksum and the state hash. Its errors are ErrSnapshot, a format.NewerError, or the reader's.
-func Restore(r io.Reader) (*Machine, error) { return RestoreWith(r, format.Newest, Outside{}) }
+func Restore(r io.Reader) (*Machine, error) { return RestoreWith(r, format.Newest, store.External{}) }
 
 // RestoreWith is like Restore for a build that reads format versions up to known, and stores
-// external values as o configures. A snapshot that references value files requires Outside.Files.
-func RestoreWith(r io.Reader, known format.Version, o Outside) (*Machine, error) {
+// external values as o configures. A snapshot that references value files requires External.Files.
+func RestoreWith(r io.Reader, known format.Version, o store.External) (*Machine, error) {
 	restorer := NewRestorer(known, o)
 	if _, err := io.Copy(restorer, r); err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ type Restorer struct {
 }
 
 // NewRestorer returns a Restorer. Its arguments are those of RestoreWith.
-func NewRestorer(known format.Version, o Outside) *Restorer {
+func NewRestorer(known format.Version, o store.External) *Restorer {
 	restorer := &Restorer{recordDecoder: recordDecoder{known: known}, builder: NewBuilderWith(o), hasValueFiles: o.Files != nil}
 	restorer.splitter = newRecordSplitter(restorer.handleRecord)
 	return restorer
@@ -64,11 +64,11 @@ func NewRestorer(known format.Version, o Outside) *Restorer {
 var ErrStoredValue = store.ErrStoredValue
 
 // AcceptStored allows the stored forms of SnapshotReader.ReadStored, which are written to
-// Outside.Files. Errors then include ErrStoredValue. It cannot be combined with SkipKeys.
+// External.Files. Errors then include ErrStoredValue. It cannot be combined with SkipKeys.
 func (r *Restorer) AcceptStored() { r.builder.stored = r.builder.m.store.NewStoredIntake() }
 
 // Write consumes the next chunk, and does not retain it. It may wait for the disk. Its errors are
-// those of Restore and Outside.Write. After an error the restorer is unusable.
+// those of Restore and External.Write. After an error the restorer is unusable.
 func (r *Restorer) Write(p []byte) (int, error) {
 	n, err := r.splitter.Write(p)
 	if stored := r.builder.stored; stored != nil {
@@ -231,7 +231,7 @@ func (r *recordDecoder) decodeChangePrefix(body []byte) (c store.Change, rest []
 	if ok && r.signed {
 		c.Signature, rest, ok = store.ReadSignature(rest)
 	}
-	if !ok || sub >= store.SubsMost {
+	if !ok || sub >= store.MaxSubs {
 		return store.Change{}, nil, codec.ErrMalformed
 	}
 	c.Sub = int32(sub)

@@ -11,8 +11,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // member applies requests to a machine one by one, each as a batch of its own.
@@ -36,17 +38,17 @@ func (m *member) do(tb testing.TB, r *pb.InternalRaftRequest) statemachine.Resul
 }
 
 func (m *member) batch(proposer, incarnation, sequence uint64, rs ...*pb.InternalRaftRequest) ([]statemachine.Result, bool) {
-	b := &statemachine.Envelope{Origin: statemachine.Origin{Proposer: proposer, Incarnation: incarnation, Sequence: sequence}, Requests: rs}
+	b := &logentry.Proposal{Origin: logentry.Origin{Proposer: proposer, Incarnation: incarnation, Sequence: sequence}, Requests: rs}
 	return m.Apply(m.next(), 1, b, true)
 }
 
 // change makes one as those that found a cluster.
-func (m *member) change(c statemachine.MemberChange) (statemachine.Result, bool) {
-	return m.propose(statemachine.Envelope{Change: &c})
+func (m *member) change(c logentry.MemberChange) (statemachine.Result, bool) {
+	return m.propose(logentry.Proposal{Change: &c})
 }
 
-// propose applies an envelope with one result.
-func (m *member) propose(e statemachine.Envelope) (statemachine.Result, bool) {
+// propose applies a proposal with one result.
+func (m *member) propose(e logentry.Proposal) (statemachine.Result, bool) {
 	results, fresh := m.Apply(m.next(), 1, &e, true)
 	if !fresh {
 		return statemachine.Result{}, false
@@ -58,8 +60,8 @@ func put(key, value string) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte(key), Value: []byte(value)}}
 }
 
-func addVoter(id uint64, urls ...string) statemachine.MemberChange {
-	return statemachine.MemberChange{Kind: statemachine.AddVoter, Member: statemachine.MemberInfo{ID: id, PeerURLs: urls}}
+func addVoter(id uint64, urls ...string) logentry.MemberChange {
+	return logentry.MemberChange{Kind: logentry.AddVoter, Member: logentry.MemberInfo{ID: id, PeerURLs: urls}}
 }
 
 func TestApply_BatchAtMostOnce(t *testing.T) {
@@ -129,7 +131,7 @@ func TestSeen_TellsWhatABatchWouldBe(t *testing.T) {
 		for other := uint64(1); other < 3100; other += 29 {
 			seen := m.Seen(9, 1, other)
 			copied := restoreOf(t, m.Machine)
-			_, fresh := copied.Apply(m.index+1, 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 9, Incarnation: 1, Sequence: other}}, false)
+			_, fresh := copied.Apply(m.index+1, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 9, Incarnation: 1, Sequence: other}}, false)
 			if fresh == seen {
 				t.Fatalf("after %d: %d seen %v, fresh %v", sequence, other, seen, fresh)
 			}
@@ -150,7 +152,7 @@ func TestApply_BatchOnlyFromMembers(t *testing.T) {
 	if _, fresh := m.batch(2, 1, 1, put("k", "")); !fresh {
 		t.Error("refused from a member")
 	}
-	m.change(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 2}})
+	m.change(logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 2}})
 	if _, fresh := m.batch(2, 1, 2, put("k", "")); fresh {
 		t.Error("applied from a removed member")
 	}
@@ -161,18 +163,18 @@ func TestApply_ChangeRefusesWhatEtcdRefuses(t *testing.T) {
 	m.change(addVoter(1, "http://1"))
 	m.change(addVoter(2, "http://2"))
 	m.change(addVoter(3, "http://3"))
-	m.change(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 3}})
-	learner := func(id uint64, url string) statemachine.MemberChange {
+	m.change(logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 3}})
+	learner := func(id uint64, url string) logentry.MemberChange {
 		c := addVoter(id, url)
-		c.Kind, c.LearnersMax = statemachine.AddLearner, 1
+		c.Kind, c.LearnersMax = logentry.AddLearner, 1
 		return c
 	}
-	of := func(kind statemachine.MemberChangeKind, id uint64, urls ...string) statemachine.MemberChange {
-		return statemachine.MemberChange{Kind: kind, Member: statemachine.MemberInfo{ID: id, PeerURLs: urls}}
+	of := func(kind logentry.MemberChangeKind, id uint64, urls ...string) logentry.MemberChange {
+		return logentry.MemberChange{Kind: kind, Member: logentry.MemberInfo{ID: id, PeerURLs: urls}}
 	}
 	for _, s := range []struct {
 		what string
-		c    statemachine.MemberChange
+		c    logentry.MemberChange
 		want error
 	}{
 		{"an id again", addVoter(1, "http://x"), rpctypes.ErrGRPCMemberExist},
@@ -180,16 +182,16 @@ func TestApply_ChangeRefusesWhatEtcdRefuses(t *testing.T) {
 		{"a removed id", addVoter(3, "http://3"), rpctypes.ErrGRPCMemberNotFound},
 		{"a learner", learner(4, "http://4"), nil},
 		{"one learner too many", learner(5, "http://5"), rpctypes.ErrGRPCTooManyLearners},
-		{"one more where there is no bound", of(statemachine.AddLearner, 6, "http://6"), nil},
-		{"promotion of a voter", of(statemachine.Promote, 1), rpctypes.ErrGRPCMemberNotLearner},
-		{"promotion of a stranger", of(statemachine.Promote, 9), rpctypes.ErrGRPCMemberNotFound},
-		{"promotion", of(statemachine.Promote, 4), nil},
-		{"another's URL", of(statemachine.UpdatePeerURLs, 4, "http://1"), rpctypes.ErrGRPCPeerURLExist},
-		{"its own URL", of(statemachine.UpdatePeerURLs, 4, "http://4", "http://44"), nil},
-		{"URLs of a stranger", of(statemachine.UpdatePeerURLs, 9, "http://9"), rpctypes.ErrGRPCMemberNotFound},
-		{"removal of a stranger", of(statemachine.Remove, 9), rpctypes.ErrGRPCMemberNotFound},
-		{"removal", of(statemachine.Remove, 2), nil},
-		{"removal again", of(statemachine.Remove, 2), rpctypes.ErrGRPCMemberNotFound},
+		{"one more where there is no bound", of(logentry.AddLearner, 6, "http://6"), nil},
+		{"promotion of a voter", of(logentry.Promote, 1), rpctypes.ErrGRPCMemberNotLearner},
+		{"promotion of a stranger", of(logentry.Promote, 9), rpctypes.ErrGRPCMemberNotFound},
+		{"promotion", of(logentry.Promote, 4), nil},
+		{"another's URL", of(logentry.UpdatePeerURLs, 4, "http://1"), rpctypes.ErrGRPCPeerURLExist},
+		{"its own URL", of(logentry.UpdatePeerURLs, 4, "http://4", "http://44"), nil},
+		{"URLs of a stranger", of(logentry.UpdatePeerURLs, 9, "http://9"), rpctypes.ErrGRPCMemberNotFound},
+		{"removal of a stranger", of(logentry.Remove, 9), rpctypes.ErrGRPCMemberNotFound},
+		{"removal", of(logentry.Remove, 2), nil},
+		{"removal again", of(logentry.Remove, 2), rpctypes.ErrGRPCMemberNotFound},
 	} {
 		before := m.StateHash()
 		result, fresh := m.change(s.c)
@@ -213,11 +215,11 @@ func TestApply_ChangeAtMostOnce(t *testing.T) {
 	m := newMember()
 	m.change(addVoter(1, "http://1"))
 	change := addVoter(2, "http://2")
-	c := statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Change: &change}
+	c := logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, Change: &change}
 	if _, fresh := m.propose(c); !fresh {
 		t.Error("refused at first")
 	}
-	m.change(statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: 2}})
+	m.change(logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 2}})
 	if result, fresh := m.propose(c); fresh || result.Err != nil {
 		t.Errorf("again: fresh %v, %v", fresh, result.Err)
 	}
@@ -326,7 +328,7 @@ func TestLease_GrantedCheckpointedRevoked(t *testing.T) {
 	}
 	for sub, key := range []string{"a", "b", "c"} {
 		e, ok := events.Next()
-		if want := (statemachine.Revision{Main: before + 1, Sub: int64(sub)}); !ok || e.Revision() != want || string(e.Key()) != key || !e.Deleted() {
+		if want := (store.Revision{Main: before + 1, Sub: int64(sub)}); !ok || e.Revision() != want || string(e.Key()) != key || !e.Deleted() {
 			t.Errorf("event %d: %v %q", sub, e.Revision(), e.Key())
 		}
 	}
@@ -458,7 +460,7 @@ func TestApply_WithoutResultsTheEffectsAreTheSame(t *testing.T) {
 	}
 	refused := 0
 	for i, r := range requests {
-		e := &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: uint64(i + 1)}, Requests: []*pb.InternalRaftRequest{r}}
+		e := &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: uint64(i + 1)}, Requests: []*pb.InternalRaftRequest{r}}
 		results, fresh := told.Apply(told.next(), 1, e, true)
 		if !fresh || len(results) != 1 || (results[0].Err == nil) == (results[0].Response == nil) {
 			t.Fatalf("request %d: %v, fresh %v", i, results, fresh)
@@ -504,7 +506,7 @@ func TestMembers_KeepNothingOfTheCallers(t *testing.T) {
 	urls := []string{"http://a"}
 	m.change(addVoter(1, urls...))
 	urls[0] = "http://b"
-	m.change(statemachine.MemberChange{Kind: statemachine.UpdatePeerURLs, Member: statemachine.MemberInfo{ID: 1, PeerURLs: urls}})
+	m.change(logentry.MemberChange{Kind: logentry.UpdatePeerURLs, Member: logentry.MemberInfo{ID: 1, PeerURLs: urls}})
 	urls[0] = "http://c"
 	if got := m.Members()[0].PeerURLs[0]; got != "http://b" {
 		t.Errorf("its URL is %s", got)

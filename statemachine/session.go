@@ -1,8 +1,9 @@
 package statemachine
 
 import (
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // sessionWindow is how far a proposer's batches may be reordered, in sequence numbers, and still be
@@ -11,7 +12,7 @@ const sessionWindow = 1024
 
 // session is a proposer's deduplication state. Rows are immutable, so each batch copies the window.
 type session struct {
-	proposer MemberID
+	proposer logentry.MemberID
 	*dedupWindow
 }
 
@@ -96,17 +97,17 @@ const bootstrapTerm = 1
 
 var markProposerRemoved = mark.Rare("a batch is ignored, as its proposer is no longer a member")
 
-// admit reports whether an envelope may take effect: it is new, and from a member's newest
+// admit reports whether a proposal may take effect: it is new, and from a member's newest
 // incarnation. Only bootstrap entries, and membership changes of format version 1, have no origin.
-func (m *Machine) admit(e *Envelope) bool {
+func (m *Machine) admit(e *logentry.Proposal) bool {
 	o := e.Origin
-	if o == (Origin{}) {
-		if e.Raise != 0 || e.Change != nil && e.Change.Kind == Bootstrap {
+	if o == (logentry.Origin{}) {
+		if e.Raise != 0 || e.Change != nil && e.Change.Kind == logentry.Bootstrap {
 			return m.term <= bootstrapTerm+2 // they may follow a restored state, of bootstrapTerm+1
 		}
 		return e.Change != nil && (m.term == bootstrapTerm || m.format == format.Batches)
 	}
-	if m.members.Len() > 0 && !m.members.Has(MemberInfo{ID: o.Proposer}) {
+	if m.members.Len() > 0 && !m.members.Has(logentry.MemberInfo{ID: o.Proposer}) {
 		markProposerRemoved.Hit()
 		return false
 	}
@@ -127,25 +128,25 @@ func (m *Machine) admit(e *Envelope) bool {
 const SessionWindow = sessionWindow
 
 // Seen reports whether a batch is applied or abandoned.
-func (m *Machine) Seen(proposer MemberID, incarnation, sequence uint64) bool {
+func (m *Machine) Seen(proposer logentry.MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	return known && s.seen(incarnation, sequence)
 }
 
 // SeenBeyond reports whether a later batch of this incarnation, or any batch of a later one, was
 // applied.
-func (m *Machine) SeenBeyond(proposer MemberID, incarnation, sequence uint64) bool {
+func (m *Machine) SeenBeyond(proposer logentry.MemberID, incarnation, sequence uint64) bool {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	return known && s.seenBeyond(incarnation, sequence)
 }
 
 // HasProposed reports whether any batch of the proposer was applied.
-func (m *Machine) HasProposed(proposer MemberID) bool {
+func (m *Machine) HasProposed(proposer logentry.MemberID) bool {
 	return m.sessions.Has(session{proposer: proposer})
 }
 
 // LastIncarnation returns the proposer's newest incarnation with an applied batch, or 0.
-func (m *Machine) LastIncarnation(proposer MemberID) uint64 {
+func (m *Machine) LastIncarnation(proposer logentry.MemberID) uint64 {
 	s, known := m.sessions.Get(session{proposer: proposer})
 	if !known {
 		return 0

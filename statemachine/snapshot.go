@@ -8,10 +8,10 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -62,15 +62,15 @@ type SnapshotReader struct {
 	// FillBytes is the target size of a buffer refill, which ends at a record boundary. The default
 	// is 16 KiB. Set it before the first Read.
 	FillBytes int
-	// Naming makes the snapshot reference values in the member's value files instead of containing
+	// ReferenceFiles makes the snapshot reference values in the member's value files instead of containing
 	// them. Such a snapshot is valid only with those files, and only once they are synced.
-	Naming bool
+	ReferenceFiles bool
 	// Carry, if not nil, copies each external key-value to other value files, which the snapshot
 	// then references. base is the base of its current delta, or nil. isDelta reports whether the
 	// copy is a delta too.
-	Carry func(kv, base []byte) (to Piece, isDelta bool, err error)
+	CopyValues func(kv, base []byte) (to store.Extent, isDelta bool, err error)
 	// ReadStored, if not nil, returns a piece's stored form, which the snapshot then contains.
-	ReadStored func(Piece) ([]byte, error)
+	ReadStored func(store.Extent) ([]byte, error)
 
 	view    *View
 	walked  int64 // the size of the versions so far
@@ -197,9 +197,9 @@ func (s *SnapshotReader) writeItem(item Item) {
 func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 	st, rev := s.view.store, s.view.Revision()
 	body = s.appendChangePrefix(body, c)
-	if c.Outside() && s.Carry != nil {
+	if c.External() && s.CopyValues != nil {
 		body[0] += referenceKindOffset
-		body, s.err = st.AppendCarried(body, c, rev, s.Carry)
+		body, s.err = st.AppendCarried(body, c, rev, s.CopyValues)
 		return body
 	}
 	if s.ReadStored != nil {
@@ -208,7 +208,7 @@ func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 			return body
 		}
 	}
-	if s.Naming {
+	if s.ReferenceFiles {
 		if body, file := st.AppendNamed(body, c, rev); file != 0 {
 			body[0] += referenceKindOffset
 			s.files[file] = true

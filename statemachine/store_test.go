@@ -9,6 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"pgregory.net/rapid"
 
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -21,7 +23,7 @@ type grown struct {
 func (g *grown) apply(r *pb.InternalRaftRequest) {
 	g.t.Helper()
 	index, _ := g.m.Applied()
-	g.m.Apply(index+1, 1, &Envelope{Origin: Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, Requests: []*pb.InternalRaftRequest{r}}, false)
+	g.m.Apply(index+1, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, Requests: []*pb.InternalRaftRequest{r}}, false)
 }
 
 func (g *grown) put(key, value string) {
@@ -164,7 +166,7 @@ func TestStore_KeepsWhatAViewLeadsTo(t *testing.T) {
 }
 
 // valueAt is the i-th value of an answer.
-func valueAt(r *RangeResult, i int) []byte {
+func valueAt(r *mvcc.RangeResult, i int) []byte {
 	if err := r.Load(); err != nil {
 		panic(err)
 	}

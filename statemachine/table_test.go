@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/detcd/detcd/statemachine/logentry"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -31,19 +32,19 @@ func TestTables_AreAllListedOnce(t *testing.T) {
 func walked(t *testing.T) *grown {
 	g := &grown{t: t, m: New()}
 	for id := range uint64(3) {
-		g.change(MemberChange{Kind: AddVoter, Member: MemberInfo{ID: id + 1, PeerURLs: []string{string(rune('a' + id))}}})
+		g.change(logentry.MemberChange{Kind: logentry.AddVoter, Member: logentry.MemberInfo{ID: id + 1, PeerURLs: []string{string(rune('a' + id))}}})
 	}
-	g.change(MemberChange{Kind: Remove, Member: MemberInfo{ID: 3}})
+	g.change(logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 3}})
 	g.apply(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 7, TTL: 60}})
 	g.apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k"), Lease: 7}})
 	g.apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}})
 	return g
 }
 
-func (g *grown) change(c MemberChange) {
+func (g *grown) change(c logentry.MemberChange) {
 	g.t.Helper()
 	index, _ := g.m.Applied()
-	if results, fresh := g.m.Apply(index+1, 1, &Envelope{Change: &c}, true); !fresh || results[0].Err != nil {
+	if results, fresh := g.m.Apply(index+1, 1, &logentry.Proposal{Change: &c}, true); !fresh || results[0].Err != nil {
 		g.t.Fatal(fresh, results)
 	}
 }
@@ -137,9 +138,9 @@ func TestTable_KeepsTheBooks(t *testing.T) {
 		"a lease more": func() { g.apply(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 8, TTL: 60}}) },
 		"a lease less": func() { g.apply(&pb.InternalRaftRequest{LeaseRevoke: &pb.LeaseRevokeRequest{ID: 7}}) },
 		"a member moves": func() {
-			g.change(MemberChange{Kind: UpdatePeerURLs, Member: MemberInfo{ID: 1, PeerURLs: []string{"z"}}})
+			g.change(logentry.MemberChange{Kind: logentry.UpdatePeerURLs, Member: logentry.MemberInfo{ID: 1, PeerURLs: []string{"z"}}})
 		},
-		"a member less": func() { g.change(MemberChange{Kind: Remove, Member: MemberInfo{ID: 2}}) },
+		"a member less": func() { g.change(logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: 2}}) },
 		"an alarm less": func() {
 			g.apply(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: 1, Alarm: pb.AlarmType_NOSPACE}})
 		},

@@ -6,19 +6,19 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/statemachine/internal/codec"
-	"github.com/detcd/detcd/statemachine/internal/entry"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/statemachine/codec"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // tables are the replicated sets other than the keys. A new set needs a field here, a schema in
 // newTables and an element in all. Views, the state hash, snapshots and sizes then include it.
 type tables struct {
-	leases    table.Table[Lease]      // by id
-	leaseKeys table.Table[leaseKey]   // by lease, then key
-	sessions  table.Table[session]    // by proposer
-	members   table.Table[MemberInfo] // by id
-	removed   table.Table[MemberID]
+	leases    table.Table[logentry.Lease]      // by id
+	leaseKeys table.Table[leaseKey]            // by lease, then key
+	sessions  table.Table[session]             // by proposer
+	members   table.Table[logentry.MemberInfo] // by id
+	removed   table.Table[logentry.MemberID]
 	alarms    table.Table[alarm]       // by type, then member
 	users     table.Table[user]        // by name
 	roles     table.Table[role]        // by name
@@ -29,12 +29,12 @@ type tables struct {
 
 func newTables(totals *table.Totals) tables {
 	return tables{
-		leases: table.New(totals, table.Schema[Lease]{
+		leases: table.New(totals, table.Schema[logentry.Lease]{
 			Kind:   'L',
-			Less:   func(a, b Lease) bool { return a.ID < b.ID },
-			Append: func(l Lease, b []byte) []byte { return entry.AppendLease(b, l) },
-			Decode: entry.DecodeLease,
-			Size:   func(Lease) int64 { return leaseOverhead },
+			Less:   func(a, b logentry.Lease) bool { return a.ID < b.ID },
+			Append: func(l logentry.Lease, b []byte) []byte { return logentry.AppendLease(b, l) },
+			Decode: logentry.DecodeLease,
+			Size:   func(logentry.Lease) int64 { return leaseOverhead },
 		}),
 		leaseKeys: table.New(totals, table.Schema[leaseKey]{ // derived from the keys' versions
 			Less: func(a, b leaseKey) bool {
@@ -48,16 +48,16 @@ func newTables(totals *table.Totals) tables {
 			Append: session.append,
 			Decode: decodeSession,
 		}),
-		members: table.New(totals, table.Schema[MemberInfo]{
+		members: table.New(totals, table.Schema[logentry.MemberInfo]{
 			Kind:   'M',
-			Less:   func(a, b MemberInfo) bool { return a.ID < b.ID },
-			Append: func(m MemberInfo, b []byte) []byte { return entry.AppendMember(b, m) },
-			Decode: entry.DecodeMember,
+			Less:   func(a, b logentry.MemberInfo) bool { return a.ID < b.ID },
+			Append: func(m logentry.MemberInfo, b []byte) []byte { return logentry.AppendMember(b, m) },
+			Decode: logentry.DecodeMember,
 		}),
-		removed: table.New(totals, table.Schema[MemberID]{
+		removed: table.New(totals, table.Schema[logentry.MemberID]{
 			Kind:   'R',
-			Less:   func(a, b MemberID) bool { return a < b },
-			Append: func(id MemberID, b []byte) []byte { return binary.AppendUvarint(b, id) },
+			Less:   func(a, b logentry.MemberID) bool { return a < b },
+			Append: func(id logentry.MemberID, b []byte) []byte { return binary.AppendUvarint(b, id) },
 			Decode: (*codec.Decoder).Uvarint,
 		}),
 		alarms: table.New(totals, table.Schema[alarm]{

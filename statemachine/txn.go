@@ -5,8 +5,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // A transaction is a tree of requests, which is traversed three times:
@@ -59,11 +60,11 @@ func (m *Machine) txn(before evaluator, r *pb.TxnRequest, wantResponse bool) (*p
 	return resp, nil
 }
 
-// txn serves a read-only transaction, and panics on any other. reserve is as for TxnIfRoom.
+// txn serves a read-only transaction, and panics on any other. reserve is as for TxnWithReserve.
 func (v *View) txn(
-	r *pb.TxnRequest, reserve func(bytes int64) error, p *Pacer,
+	r *pb.TxnRequest, reserve func(bytes int64) error, p *mvcc.Pacer,
 ) (*pb.TxnResponse, error) {
-	if !IsReadOnly(r) {
+	if !logentry.IsReadOnly(r) {
 		panic("statemachine: View.Txn called with a transaction that writes")
 	}
 	before := evaluator{Reader: v.keys.Paced(p)}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/statemachine/inspect"
+	"github.com/detcd/detcd/statemachine/logentry"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -15,7 +17,7 @@ func TestUsage_LooksAtLittleOnceItIsUpToDate(t *testing.T) {
 	const searchStep = 1 << 10           // keys and versions between two calls of a GoOn
 	put := func(i int) { g.put(fmt.Sprintf("/k/%06d", i*7919%keys), "value") }
 	ask := func(prefix string, since int64) (looked int) {
-		q := &UsageQuery{Prefix: []byte(prefix), Separator: []byte("/"), Parts: 10, Largest: 10, Since: since}
+		q := &inspect.UsageQuery{Prefix: []byte(prefix), Separator: []byte("/"), Parts: 10, Largest: 10, Since: since}
 		u, _ := g.m.Publish().Usage(Access{unrestricted: true}, q, func() bool { looked += searchStep; return true })
 		if u.Total.Keys != keys || u.Total.Recent != g.m.Revision()-since {
 			t.Errorf("below %q: %+v", prefix, u.Total)
@@ -50,9 +52,9 @@ func TestSearch_TellsOnlyWhatTheCallerMayRead(t *testing.T) {
 		}
 	}
 	v := g.m.Publish()
-	usage, find := &UsageQuery{Separator: []byte("/"), Parts: 10, Largest: 10}, &FindQuery{Limit: 10}
+	usage, find := &inspect.UsageQuery{Separator: []byte("/"), Parts: 10, Largest: 10}, &inspect.FindQuery{Limit: 10}
 	for _, c := range []struct {
-		who    Caller
+		who    logentry.Caller
 		prefix string
 		want   []string
 	}{
@@ -60,7 +62,7 @@ func TestSearch_TellsOnlyWhatTheCallerMayRead(t *testing.T) {
 		{g.now("alice"), "r/s", []string{"r/secret"}},
 		{g.now("alice"), "s", nil},
 		{g.now("root"), "s", []string{"s/secret", "secret"}},
-		{Caller{}, "", nil},
+		{logentry.Caller{}, "", nil},
 		{g.now("nobody"), "", nil},
 	} {
 		usage.Prefix, find.Prefix = []byte(c.prefix), []byte(c.prefix)

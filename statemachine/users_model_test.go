@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Whatever users, roles and permissions there are, a request is answered or refused as the naive model says.
@@ -18,17 +19,17 @@ func TestAccess_IsAsTheModelSays(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		machine, naive := statemachine.New(), model.New()
 		index := uint64(0)
-		apply := func(e *statemachine.Envelope) []statemachine.Result {
+		apply := func(e *logentry.Proposal) []statemachine.Result {
 			index++
-			e.Origin = statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index}
+			e.Origin = logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index}
 			results, _ := machine.Apply(index, 1, e, true)
 			return results
 		}
-		apply(&statemachine.Envelope{Raise: format.Newest})
-		ask := func(who statemachine.Caller, r *pb.InternalRaftRequest) {
+		apply(&logentry.Proposal{Raise: format.Newest})
+		ask := func(who logentry.Caller, r *pb.InternalRaftRequest) {
 			who.Sign(r)
 			want, wantErr := naive.Apply(r)
-			e := statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r})
+			e := logentry.NewBatch(logentry.Origin{}, []*pb.InternalRaftRequest{r})
 			if got := apply(e)[0]; got.Err != wantErr || wantErr == nil && !proto.Equal(got.Response, want) {
 				t.Fatalf("%v asks for %v\n got %v, %v\nwant %v, %v", who, r, got.Response, got.Err, want, wantErr)
 			}
@@ -42,20 +43,20 @@ func TestAccess_IsAsTheModelSays(t *testing.T) {
 			{LeaseGrant: &pb.LeaseGrantRequest{ID: 7, TTL: 60}},
 			{AuthEnable: &pb.AuthEnableRequest{}},
 		} {
-			ask(statemachine.Caller{}, r)
+			ask(logentry.Caller{}, r)
 		}
 		for range rapid.IntRange(1, 40).Draw(t, "requests") {
-			_, revision := naive.Auth()
-			who := statemachine.Caller{User: rapid.SampledFrom([]string{"u", "u", "u", "v", "root", ""}).Draw(t, "user")}
+			_, revision := naive.AuthStatus()
+			who := logentry.Caller{User: rapid.SampledFrom([]string{"u", "u", "u", "v", "root", ""}).Draw(t, "user")}
 			if who.User != "" {
 				who.AuthRevision = revision - uint64(rapid.IntRange(0, 2).Draw(t, "age of the token"))
 			}
 			if rapid.IntRange(0, 2).Draw(t, "a change") == 0 {
-				ask(statemachine.Caller{User: "root", AuthRevision: revision}, genUserChange(t))
+				ask(logentry.Caller{User: "root", AuthRevision: revision}, genUserChange(t))
 				continue
 			}
 			r := world{rev: naive.Revision(), compacted: naive.CompactRevision()}.genRequest(t)
-			if r.Txn != nil && statemachine.CheckTxn(r.Txn, 128) != nil || r.Put != nil && statemachine.CheckPut(r.Put) != nil {
+			if r.Txn != nil && logentry.CheckTxn(r.Txn, 128) != nil || r.Put != nil && logentry.CheckPut(r.Put) != nil {
 				continue // such a request is never proposed
 			}
 			ask(who, r)

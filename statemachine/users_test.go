@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/detcd/detcd/statemachine/logentry"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
@@ -56,7 +57,7 @@ func TestSnapshot_FormatThreeStays(t *testing.T) {
 	a := v.Access(g.now("alice"))
 	allowed(t, "her own key", a.Write([]byte("a1"), nil))
 	forbidden(t, "another's key", a.Read([]byte("secret"), nil))
-	if err := v.Access(Caller{}).Known(); !errors.Is(err, rpctypes.ErrGRPCUserEmpty) {
+	if err := v.Access(logentry.Caller{}).Known(); !errors.Is(err, rpctypes.ErrGRPCUserEmpty) {
 		t.Errorf("nobody: %v", err)
 	}
 }

@@ -1,16 +1,20 @@
 package statemachine
 
+import (
+	"github.com/detcd/detcd/statemachine/store"
+)
+
 // This file exposes the methods that move values between memory and the value files. Package store
 // implements and documents them.
 
-// KeepOutside configures external values. Existing values stay where they are.
-func (m *Machine) KeepOutside(o Outside) { m.store.KeepOutside(o) }
+// SetExternal configures external values. Existing values stay where they are.
+func (m *Machine) SetExternal(o store.External) { m.store.SetExternal(o) }
 
-// Filed reports whether values may be written to files.
-func (m *Machine) Filed() bool { return m.store.Filed() }
+// FilesAllowed reports whether values may be written to files.
+func (m *Machine) FilesAllowed() bool { return m.store.FilesAllowed() }
 
-// ValuesOutside returns the bytes of all external key-values, in memory or in files.
-func (m *Machine) ValuesOutside() int64 { return m.store.ValuesOutside() }
+// ExternalValues returns the bytes of all external key-values, in memory or in files.
+func (m *Machine) ExternalValues() int64 { return m.store.ExternalValues() }
 
 // ValuesInMemory returns the bytes of the external key-values that are not in a file yet.
 func (m *Machine) ValuesInMemory() int64 { return m.store.ValuesInMemory() }
@@ -19,7 +23,7 @@ func (m *Machine) ValuesInMemory() int64 { return m.store.ValuesInMemory() }
 func (m *Machine) ValuesInFiles() int64 { return m.store.ValuesInFiles() }
 
 // Unwritten returns the oldest external key-values that are not in a file yet, for Written.
-func (m *Machine) Unwritten(keepBytes, maxBytes int64) []Unwritten {
+func (m *Machine) Unwritten(keepBytes, maxBytes int64) []store.Unwritten {
 	return m.store.Unwritten(keepBytes, maxBytes)
 }
 
@@ -27,24 +31,28 @@ func (m *Machine) Unwritten(keepBytes, maxBytes int64) []Unwritten {
 func (m *Machine) LastValue() uint64 { return m.store.LastValue() }
 
 // UnwrittenUpTo is like Unwritten, for all key-values that existed when LastValue returned lastSeq.
-func (m *Machine) UnwrittenUpTo(lastSeq uint64, maxBytes int64) []Unwritten {
+func (m *Machine) UnwrittenUpTo(lastSeq uint64, maxBytes int64) []store.Unwritten {
 	return m.store.UnwrittenUpTo(lastSeq, maxBytes)
 }
 
 // Written records the pieces that key-values were written to, and drops them from memory.
-func (m *Machine) Written(values []Unwritten, pieces []Piece) { m.store.Written(values, pieces) }
+func (m *Machine) Written(values []store.Unwritten, pieces []store.Extent) {
+	m.store.Written(values, pieces)
+}
 
 // Replaced returns the key-values that were superseded since the last call, for Differ.
-func (m *Machine) Replaced() []Replaced { return m.store.Replaced() }
+func (m *Machine) Replaced() []store.Replaced { return m.store.Replaced() }
 
-// Differ records that a key-value is now stored as a delta.
-func (m *Machine) Differ(r Replaced, piece Piece) { m.store.Differ(r, piece) }
+// MarkDelta records that a key-value is now stored as a delta.
+func (m *Machine) MarkDelta(r store.Replaced, piece store.Extent) { m.store.MarkDelta(r, piece) }
 
 // Aging returns the oldest superseded values for Aged, or nil.
-func (m *Machine) Aging(keepBytes, maxBytes int64) *Aging { return m.store.Aging(keepBytes, maxBytes) }
+func (m *Machine) Aging(keepBytes, maxBytes int64) *store.Aging {
+	return m.store.Aging(keepBytes, maxBytes)
+}
 
 // Aged records the pieces that superseded values were written to, and drops them from memory.
-func (m *Machine) Aged(a *Aging, pieces []Piece) { m.store.Aged(a, pieces) }
+func (m *Machine) Aged(a *store.Aging, pieces []store.Extent) { m.store.Aged(a, pieces) }
 
 // HasAged reports whether values above the compact revision have aged out of memory.
 func (m *Machine) HasAged() bool { return m.store.AgedUpTo() > max(m.CompactRevision(), 0) }
@@ -56,19 +64,19 @@ func (m *Machine) RecountAging() int64 { return m.store.RecountAging() }
 func (m *Machine) Files() []uint32 { return m.store.Files() }
 
 // FileUse returns the live part of a file.
-func (m *Machine) FileUse(file uint32) FileUse { return m.store.FileUse(file) }
+func (m *Machine) FileUse(file uint32) store.FileUse { return m.store.FileUse(file) }
 
-// Pieces returns the live pieces of some files, for Moved. Any goroutine may call it.
-func (v *View) Pieces(files ...uint32) []Moving { return v.store.Pieces(files...) }
+// Extents returns the live pieces of some files, for Moved. Any goroutine may call it.
+func (v *View) Extents(files ...uint32) []store.Moving { return v.store.Extents(files...) }
 
-// Pieces is View.Pieces for a machine that may have no view yet.
-func (m *Machine) Pieces(files ...uint32) []Moving { return m.store.Pieces(files...) }
+// Extents is View.Pieces for a machine that may have no view yet.
+func (m *Machine) Extents(files ...uint32) []store.Moving { return m.store.Extents(files...) }
 
 // Moved records the new locations of pieces.
-func (m *Machine) Moved(pieces []Moving, to []Piece) { m.store.Moved(pieces, to) }
+func (m *Machine) Moved(pieces []store.Moving, to []store.Extent) { m.store.Moved(pieces, to) }
 
-// Unread reports to Outside.Damaged a piece that could not be read for a move.
-func (m *Machine) Unread(p Moving, err error) { m.store.Unread(p, err) }
+// ReportUnreadable reports to External.Damaged a piece that could not be read for a move.
+func (m *Machine) ReportUnreadable(p store.Moving, err error) { m.store.ReportUnreadable(p, err) }
 
 // HasLarge reports whether any key's newest value may be external.
 func (v *View) HasLarge() bool { return v.store.HasLarge() }
@@ -80,7 +88,7 @@ func (v *View) InFile(key []byte) bool {
 		return false
 	}
 	newest := v.keys.Get(key)
-	return newest != nil && newest.Outside()
+	return newest != nil && newest.External()
 }
 
 // InFileAt is like InFile at a revision; 0 or less means the newest.
@@ -92,7 +100,7 @@ func (v *View) InFileAt(key []byte, rev int64) bool {
 		return false
 	}
 	found := v.keys.GetAt(key, rev)
-	return found != nil && found.Outside()
+	return found != nil && found.External()
 }
 
 // Memory estimates the bytes of memory that the state takes, in O(1). It excludes values that are
@@ -102,8 +110,8 @@ func (m *Machine) Memory() int64 {
 		m.leases.Bytes() + m.leaseKeys.Bytes() // the other tables are small
 }
 
-// SetBudget changes Outside.Budget. It affects existing values at the next compaction.
+// SetBudget changes External.Budget. It affects existing values at the next compaction.
 func (m *Machine) SetBudget(bytes int64) { m.store.SetBudget(bytes) }
 
-// checkMemory calls Outside.Fits.
+// checkMemory calls External.Fits.
 func (m *Machine) checkMemory() error { return m.store.Fits(m.Memory) }

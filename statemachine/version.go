@@ -5,9 +5,9 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/internal/entry"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Format returns the cluster's format version. It decides an entry's meaning; the build never does.
@@ -16,13 +16,13 @@ func (m *Machine) Format() format.Version { return m.format }
 // Format is like Machine.Format.
 func (v *View) Format() format.Version { return v.format }
 
-// formatAllows reports whether the cluster's format version allows an envelope. An envelope of a
+// formatAllows reports whether the cluster's format version allows a proposal. A proposal of a
 // later version has no effect, unless it is the upgrade itself. Nor does a repeated upgrade.
-func (m *Machine) formatAllows(e *Envelope) bool {
+func (m *Machine) formatAllows(e *logentry.Proposal) bool {
 	if e.Raise != 0 {
 		return e.Raise > m.format
 	}
-	return entry.VersionOf(e) <= m.format
+	return logentry.VersionOf(e) <= m.format
 }
 
 func (m *Machine) setFormat(to format.Version) {

@@ -6,11 +6,12 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/statemachine/internal/inspect"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/statemachine/inspect"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // View is an immutable snapshot of the state at one applied entry. Any goroutine may read it while
@@ -138,16 +139,18 @@ func (v *View) size() int64 { return v.keys.Bytes() + v.totals.Bytes() }
 func (v *View) Dropped() uint64 { return v.keys.Dropped() }
 
 // Members returns the cluster's members, sorted by id.
-func (v *View) Members() []MemberInfo { return v.members.Rows() }
+func (v *View) Members() []logentry.MemberInfo { return v.members.Rows() }
 
 // Member returns one member.
-func (v *View) Member(id MemberID) (MemberInfo, bool) { return v.members.Get(MemberInfo{ID: id}) }
+func (v *View) Member(id logentry.MemberID) (logentry.MemberInfo, bool) {
+	return v.members.Get(logentry.MemberInfo{ID: id})
+}
 
 // Removed reports whether the member with this id was removed. Its id is never reused.
-func (v *View) Removed(id MemberID) bool { return v.removed.Has(id) }
+func (v *View) Removed(id logentry.MemberID) bool { return v.removed.Has(id) }
 
 // RemovedMembers returns the ids of all removed members.
-func (v *View) RemovedMembers() []MemberID { return v.removed.Rows() }
+func (v *View) RemovedMembers() []logentry.MemberID { return v.removed.Rows() }
 
 // PBMembers returns the members as the Cluster service lists them.
 func (v *View) PBMembers() []*pb.Member { return pbMembers(v.members.Rows()) }
@@ -167,16 +170,18 @@ func (v *View) ClusterVersion() string { return v.clusterVersion }
 func (v *View) Downgrade() Downgrade { return v.downgrade }
 
 // Lease returns a granted lease.
-func (v *View) Lease(id int64) (Lease, bool) { return v.leases.Get(Lease{ID: id}) }
+func (v *View) Lease(id int64) (logentry.Lease, bool) { return v.leases.Get(logentry.Lease{ID: id}) }
 
 // LeaseCount returns the number of granted leases.
 func (v *View) LeaseCount() int { return v.leases.Len() }
 
 // Leases calls f with each lease in order of ids until it returns false.
-func (v *View) Leases(f func(Lease) bool) { v.leases.Scan(f) }
+func (v *View) Leases(f func(logentry.Lease) bool) { v.leases.Scan(f) }
 
 // LeasesFrom calls f with each lease whose id is from or more, in order, until it returns false.
-func (v *View) LeasesFrom(from int64, f func(Lease) bool) { v.leases.Ascend(Lease{ID: from}, f) }
+func (v *View) LeasesFrom(from int64, f func(logentry.Lease) bool) {
+	v.leases.Ascend(logentry.Lease{ID: from}, f)
+}
 
 // LeaseKeys returns the sorted keys attached to a lease.
 func (v *View) LeaseKeys(id int64) (keys [][]byte) {

@@ -3,10 +3,10 @@ package statemachine
 import (
 	"slices"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/mvcc"
-	"github.com/detcd/detcd/statemachine/internal/table"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/table"
 )
 
 // The kinds of a walk's items, and of snapshot records. Each table has its own; see tables.go.
@@ -98,7 +98,7 @@ func (w *Walk) nextRow() (Item, bool) {
 
 // Stored is a version or a tombstone, as an etcd snapshot file holds it.
 type Stored struct {
-	Revision
+	store.Revision
 	Key []byte
 	// KeyValue is the encoded mvccpb.KeyValue, or nil for a tombstone.
 	KeyValue []byte
@@ -135,12 +135,12 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	if v == nil {
 		return Stored{}, false, nil
 	}
-	main, tombstone := v.Made()
-	s = Stored{Revision: Revision{Main: main, Sub: int64(v.Sub())}, Key: v.Key()}
+	main, tombstone := v.ModRevision()
+	s = Stored{Revision: store.Revision{Main: main, Sub: int64(v.Sub())}, Key: v.Key()}
 	if tombstone {
 		return s, true, nil
 	}
-	if c.OnlySizes && v.Outside() {
+	if c.OnlySizes && v.External() {
 		c.placeholder = slices.Grow(c.placeholder[:0], v.Size())[:v.Size()]
 		s.KeyValue = c.placeholder
 		return s, true, nil
@@ -149,5 +149,5 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 	return s, err == nil, err
 }
 
-// Again makes Next return the same version again, for a retry.
-func (c *StoredCursor) Again() { c.repeat = true }
+// Repeat makes Next return the same version again, for a retry.
+func (c *StoredCursor) Repeat() { c.repeat = true }

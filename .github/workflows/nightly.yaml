@@ -34,7 +34,7 @@ jobs:
         run: |
           git worktree add "$RUNNER_TEMP/older" 126c0001
           go -C "$RUNNER_TEMP/older" build -o "$PWD/bin/older" ./cmd/detcd
-          DETCD_E2E_PREVIOUS=$PWD/bin/old DETCD_E2E_OLD=$PWD/bin/older go test ./netio/e2e -run Upgrade_From
+          DETCD_E2E_PREVIOUS=$PWD/bin/old DETCD_E2E_OLD=$PWD/bin/older go test ./internal/e2e -run Upgrade_From
       - run: sudo sysctl kernel.yama.ptrace_scope=0 # for the slow disk
       - run: make torture ${{ matrix.with }} SEED=${{ github.run_number }}${{ matrix.from }}
       - uses: actions/upload-artifact@v4

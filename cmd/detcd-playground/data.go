@@ -8,7 +8,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -53,18 +52,18 @@ type function struct {
 	Text string `json:"text"`
 }
 
-// recordedPackages, and those under node/internal, have the functions that film.Event.Code can
-// name.
-var recordedPackages = []string{"node", "node/call", "node/serve", "node/transfer"}
+// recordedPackages have the functions that recording.Event.Code can name.
+var recordedPackages = []string{
+	"node", "node/api/call", "node/api/serve", "node/backup", "node/core", "node/health",
+	"node/identity", "node/integrity", "node/lease", "node/membership", "node/peer", "node/quota",
+	"node/request", "node/shadow", "node/space", "node/state", "node/storage",
+	"node/storage/raftlog", "node/storage/transfer", "node/window", "node/wire",
+}
 
-// readCode returns the functions of those packages, by their names in film.Event.Code.
+// readCode returns the functions of those packages, by their names in recording.Event.Code.
 func readCode(root string) (map[string]function, error) {
-	layers, err := fs.Glob(os.DirFS(root), "node/internal/*")
-	if err != nil {
-		return nil, err
-	}
 	all := map[string]function{}
-	for _, pkg := range append(layers, recordedPackages...) {
+	for _, pkg := range recordedPackages {
 		files, err := os.ReadDir(filepath.Join(root, pkg))
 		for i := 0; i < len(files) && err == nil; i++ {
 			if name := files[i].Name(); strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {

@@ -19,7 +19,7 @@ import (
 	"os"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
-	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/playground/recording"
 )
 
 func main() {
@@ -58,13 +58,13 @@ func replay(args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	reel, err := play.Film(address, *stopAt)
+	chunk, err := play.Record(address, *stopAt)
 	if err != nil {
 		return err
 	}
 	if *asJSON {
-		return json.NewEncoder(out).Encode(reel)
+		return json.NewEncoder(out).Encode(chunk)
 	}
-	_, err = fmt.Fprintf(out, "%sfingerprint=%s\n", film.Transcript(reel), reel.Fingerprint)
+	_, err = fmt.Fprintf(out, "%sfingerprint=%s\n", recording.Transcript(chunk), chunk.Fingerprint)
 	return err
 }

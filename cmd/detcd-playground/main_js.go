@@ -8,10 +8,10 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
 	"github.com/detcd/detcd/sim"
-	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/playground/recording"
 )
 
-// request is a request from the page (page/src/simulator.ts). The response is a film.Reel or an
+// request is a request from the page (page/src/simulator.ts). The response is a recording.Chunk or an
 // error.
 type request struct {
 	// Open starts the run of a URL. With Aside, the current run is kept.
@@ -19,7 +19,7 @@ type request struct {
 	Aside bool
 	// Add has lines to append to the plan.
 	Add   string
-	Until film.Time
+	Until recording.Time
 	// Without is the number of events that the page already has.
 	Without int
 }
@@ -64,7 +64,7 @@ func (w *worker) handle(text []byte) ([]byte, error) {
 		return nil, err
 	}
 	w.run.Advance(req.Until.Duration())
-	return json.Marshal(w.run.Reel(req.Without))
+	return json.Marshal(w.run.Chunk(req.Without))
 }
 
 func (w *worker) open(address string) error {

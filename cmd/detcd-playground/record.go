@@ -16,17 +16,17 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
-	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/playground/recording"
 )
 
-// recording is a scene's stored film. That of the opening scene is shown while the simulator loads.
-// The others are of builds with known bugs, which the page does not have.
-type recording struct {
-	// Sound is the hash of the scene's film without mutants, and Patch has the mutants. If either
-	// changes, the recording is stale.
-	Sound string    `json:"sound"`
-	Patch string    `json:"patch,omitempty"`
-	Reel  film.Reel `json:"reel"`
+// storedRecording is a scene's stored recording. That of the opening scene is shown while the simulator
+// loads. The others are of builds with known bugs, which the page does not have.
+type storedRecording struct {
+	// Sound is the hash of the scene's recording without mutants, and Patch has the mutants. If
+	// either changes, the recording is stale.
+	Sound string          `json:"sound"`
+	Patch string          `json:"patch,omitempty"`
+	Chunk recording.Chunk `json:"reel"`
 }
 
 // recordedScenes returns the scenes that have a recording.
@@ -40,7 +40,7 @@ func recordingPath(root string, s *play.Scene) string {
 	return filepath.Join(root, "cmd", "detcd-playground", "recordings", s.Name+".json.gz")
 }
 
-func readRecording(root string, s *play.Scene) (r recording, err error) {
+func readRecording(root string, s *play.Scene) (r storedRecording, err error) {
 	compressed, err := os.ReadFile(recordingPath(root, s))
 	if err != nil {
 		return r, err
@@ -56,7 +56,7 @@ func recordAll(root string) error {
 	for _, s := range recordedScenes() {
 		r, err := baselineRecording(root, s)
 		if err == nil && r.Patch != "" {
-			r.Reel, err = recordMutated(root, s)
+			r.Chunk, err = recordMutated(root, s)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.Name, err)
@@ -73,13 +73,13 @@ func recordAll(root string) error {
 	return nil
 }
 
-// replayArgs returns the arguments that print a scene's film.
+// replayArgs returns the arguments that print a scene's recording.
 func replayArgs(s *play.Scene) []string {
 	return []string{"replay", "-json", "-to-end", "scene=" + s.Name}
 }
 
-// baselineRecording returns a scene's recording with the film of the unmodified code.
-func baselineRecording(root string, s *play.Scene) (r recording, err error) {
+// baselineRecording returns a scene's recording with the recording of the unmodified code.
+func baselineRecording(root string, s *play.Scene) (r storedRecording, err error) {
 	for _, number := range s.Without {
 		paths, _ := filepath.Glob(filepath.Join(root, "sim", "mutants", number+"-*.mutant"))
 		if len(paths) != 1 {
@@ -96,29 +96,29 @@ func baselineRecording(root string, s *play.Scene) (r recording, err error) {
 		return r, err
 	}
 	r.Sound = fmt.Sprintf("%x", sha256.Sum256(text.Bytes()))
-	err = json.Unmarshal(text.Bytes(), &r.Reel)
+	err = json.Unmarshal(text.Bytes(), &r.Chunk)
 	return r, err
 }
 
 // recordMutated records a scene with a build that has the scene's mutants.
-func recordMutated(root string, s *play.Scene) (reel film.Reel, err error) {
+func recordMutated(root string, s *play.Scene) (chunk recording.Chunk, err error) {
 	dir, err := os.MkdirTemp("", "detcd-record-")
 	if err != nil {
-		return reel, err
+		return chunk, err
 	}
 	defer os.RemoveAll(dir)
 	only := "-only=^(" + strings.Join(s.Without, "|") + ")-"
 	overlay, err := goRun(root, "./sim/mutants", only, "-overlay="+dir)
 	if err != nil {
-		return reel, err
+		return chunk, err
 	}
 	args := []string{"-overlay=" + strings.TrimSpace(string(overlay)), "./cmd/detcd-playground"}
 	text, err := goRun(root, append(args, replayArgs(s)...)...)
 	if err != nil {
-		return reel, err
+		return chunk, err
 	}
-	err = json.Unmarshal(text, &reel)
-	return reel, err
+	err = json.Unmarshal(text, &chunk)
+	return chunk, err
 }
 
 // goRun returns the standard output of "go run".

@@ -11,8 +11,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/sim/playground/recording"
 )
 
 const root = "../.."
@@ -32,7 +32,7 @@ func TestRecordings_AreOfThisCode(t *testing.T) {
 		if err != nil || kept.Sound != now.Sound || kept.Patch != now.Patch {
 			t.Errorf("the code has outgrown the recording of %s (%v): run make playground-record", s.Name, err)
 		}
-		for _, e := range kept.Reel.Events {
+		for _, e := range kept.Chunk.Events {
 			for name := range strings.FieldsSeq(e.Code) {
 				if code[name].Text == "" {
 					t.Fatalf("the recording of %s names %s, whose source the page does not have", s.Name, name)
@@ -51,17 +51,17 @@ func TestScenes_SayEverySentence(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := film.Transcript(sound.Reel)
+		text := recording.Transcript(sound.Chunk)
 		if slices.Contains(recordedScenes(), s) {
 			kept, err := readRecording(root, s)
 			if err != nil {
 				t.Fatal(err)
 			}
-			text += "Recorded:\n" + film.Transcript(kept.Reel)
+			text += "Recorded:\n" + recording.Transcript(kept.Chunk)
 		}
 		for _, sentence := range sentencesOf(t, s) {
 			if !sentence.MatchString(text) {
-				t.Errorf("%s never says %s. Mend the scene, or try another seed:\n%s",
+				t.Errorf("%s never says %s. Fix the scene, or try another seed:\n%s",
 					s.Name, sentence, text)
 				break
 			}

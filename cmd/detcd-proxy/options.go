@@ -15,7 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
 )
 
@@ -173,7 +173,7 @@ func (o *options) completeListenTLS(f *pflag.FlagSet) error {
 				return fmt.Errorf(needsTLS, "--"+name)
 			}
 		}
-		if o.metricsURL != nil && listen.Secure(*o.metricsURL) {
+		if o.metricsURL != nil && listen.RequiresTLS(*o.metricsURL) {
 			return fmt.Errorf(needsTLS, "--metrics-addr="+o.metricsAddr)
 		}
 	}

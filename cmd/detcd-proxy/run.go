@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
 )
@@ -67,7 +67,7 @@ func run(o *options) error {
 		if err != nil {
 			return err
 		}
-		if listen.Secure(*o.metricsURL) {
+		if listen.RequiresTLS(*o.metricsURL) {
 			l = credentials.Listener(l)
 		}
 		go serveHTTP(l, false)

@@ -76,7 +76,7 @@ func (c *coordinator) missedMarks() sim.Marks {
 	return missed
 }
 
-// missedFloors describes the checks that the batch has skipped or excused too often. A failed run
+// missedFloors describes the checks that the batch has skipped or exempted too often. A failed run
 // does not turn them off, or a large batch would hardly ever evaluate them.
 func (c *coordinator) missedFloors() (missed []string) {
 	kinds := c.flags.kinds()
@@ -253,7 +253,7 @@ func (c *coordinator) addReport(r report) {
 	if r.Result.Members == 3 {
 		c.threeMembers.add(&r)
 	}
-	if r.Result.Counts.Posts > 0 {
+	if r.Result.Counts.HTTP2Calls > 0 {
 		c.viaGRPC.add(&r)
 	} else {
 		c.direct.add(&r)

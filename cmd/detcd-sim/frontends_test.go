@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/embed"
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/sim/detcdtest"
 )
 
@@ -86,7 +86,7 @@ func checkFrontend(
 		{kv + "Range", get, "authorization: bearer TOKEN", "0 "},
 		{health + "Check", nil, "", "\x08\x01"},
 	} {
-		prefix := rpc.Prefix(proto.Size(row.request), false)
+		prefix := frontend.Prefix(proto.Size(row.request), false)
 		body, _ := proto.MarshalOptions{}.MarshalAppend(prefix[:], row.request)
 		url := "http://" + strings.TrimPrefix(address, "http://") + "/" + row.method
 		r, _ := http.NewRequestWithContext(t.Context(), "POST", url, bytes.NewReader(body))

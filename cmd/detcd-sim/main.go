@@ -181,7 +181,7 @@ func runBatch(f flags, out io.Writer) error {
 			if r.Failure != nil && !f.noExplain {
 				rep.Story = sim.Explain(r, fileCreator(f.outputDir))
 			}
-			rep.Result.Picture = nil
+			rep.Result.Visualize = nil
 			if err := enc.Encode(rep); err != nil {
 				return err
 			}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -46,7 +46,7 @@ func execute(t *testing.T, dir, args string) (stdout, stderr string, code int) {
 func TestCommandLine(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	dir := t.TempDir()
-	failing := []byte("set Members 3\nset Trouble 10s\n5s crash who=nobody\n")
+	failing := []byte("set Members 3\nset FaultPhase 10s\n5s crash who=nobody\n")
 	if err := os.WriteFile(filepath.Join(dir, "bad.plan"), failing, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -97,10 +97,10 @@ func TestCommandLine(t *testing.T) {
 
 func TestGroupByInvariant_ListsTheLargestGroupFirst(t *testing.T) {
 	got := groupByInvariant([]sim.Result{
-		{Seed: 1, Failure: &cluster.Failure{Promise: "durability"}},
-		{Seed: 2, Kind: "disk", Failure: &cluster.Failure{Promise: "liveness"}},
+		{Seed: 1, Failure: &cluster.Failure{Invariant: "durability"}},
+		{Seed: 2, Kind: "disk", Failure: &cluster.Failure{Invariant: "liveness"}},
 		{Seed: 3},
-		{Seed: 4, Failure: &cluster.Failure{Promise: "liveness"}},
+		{Seed: 4, Failure: &cluster.Failure{Invariant: "liveness"}},
 	})
 	const want = "\nFailed runs by invariant:\n" +
 		"     2  liveness: 2/disk 4\n     1  durability: 1\n     1  no result: 3\n"

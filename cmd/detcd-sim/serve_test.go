@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // served is a running "detcd-sim serve" with one host.

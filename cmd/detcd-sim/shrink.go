@@ -116,7 +116,7 @@ func explainPlan(plan *plan.Plan, o sim.Options, dir string, out io.Writer) erro
 // writePlan writes a seed's choices as a plan.
 func writePlan(args []string, out io.Writer) error {
 	set := flag.NewFlagSet("detcd-sim plan", flag.ContinueOnError)
-	o := sim.Options{Noted: true}
+	o := sim.Options{RecordPlan: true}
 	set.Uint64Var(&o.Seed, "seed", 1, "write the plan of this `seed`")
 	defineKind(set, &o.Kind)
 	output := set.String("o", "", "output `file` (default: print it)")
@@ -125,12 +125,12 @@ func writePlan(args []string, out io.Writer) error {
 	}
 	go watchForLoops(defaultRunTimeout)
 	r := sim.Simulate(o)
-	r.Noted.Title = r.Line()
+	r.RecordedPlan.Title = r.Line()
 	if *output == "" {
-		_, err := io.WriteString(out, r.Noted.String())
+		_, err := io.WriteString(out, r.RecordedPlan.String())
 		return err
 	}
-	return savePlan(r.Noted, *output)
+	return savePlan(r.RecordedPlan, *output)
 }
 
 // workerPool runs plans in worker processes, as a process can simulate only one run at a time.

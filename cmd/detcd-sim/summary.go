@@ -48,17 +48,17 @@ func (s *summary) text(details bool) string {
 	b.row("disks", "%d torn writes, %d lost writes, %d failed fsyncs, %d out-of-space errors",
 		w.TornWrites, w.LostWrites, w.FailedSyncs, w.DiskFull)
 	b.row("corruption", "%d bit flips, %d bad sectors, %d misdirected writes, %d wiped members",
-		c.Rotten, c.Unreadable, w.Misdirected, c.Wiped)
+		c.BitFlips, c.Unreadable, w.Misdirected, c.Wiped)
 	b.row("raft", "%d elections, %d snapshots installed, %d members added, %d removed",
 		c.Leaders, c.Installed, c.Added, c.Removed)
 	b.row("recovery", "%d files repaired, %d backups restored, %d recoveries from quorum loss",
-		c.Scrubbed, c.Backups+c.Restored, c.LastOnes)
+		c.Scrubbed, c.Backups+c.Restored, c.LastMemberRecoveries)
 	b.row("requests", "%d: %d succeeded, %d rejected, %d indeterminate",
 		t.Ops, c.Answered, c.Refused, c.Unknown)
 	b.row("porcupine", "%d successful requests linearizable, %d skipped",
 		c.PorcupineChecked, c.PorcupineSkipped)
 	b.row("services", "%d watch events, %d lease renewals, %d locks acquired, %d campaigns won",
-		c.Told, c.Renewed, c.Locked, c.Elected)
+		c.WatchEvents, c.Renewed, c.Locked, c.Elected)
 	b.row("load", "%d runs with 50 or more writes/s during faults, %d with over 2,000 keys",
 		c.BusyRuns, c.LargeRuns)
 	b.row("fault time", "%v, %.1f%% of it after the last request",
@@ -87,7 +87,7 @@ func (s *summary) details(b *table) {
 	t := &s.Totals
 	c := &t.Counts
 	b.row("marks", "%s", t.Marks.Table(true))
-	b.row("faults", "by their names in plans: %v", c.Struck)
+	b.row("faults", "by their names in plans: %v", c.Injected)
 	b.row("seeds with", "crashes %d, partitions %d, torn writes %d, snapshots installed %d, "+
 		"full disks %d, membership changes %d", t.WithCrashes, t.WithPartitions, t.WithTornWrites,
 		t.WithInstalled, t.WithFull, t.WithChanges)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // backupRetention is short, so that each new leader prunes, and the bucket fits on the disk.
@@ -63,7 +63,7 @@ func (r *run) checkBucket() error {
 	defer r.beginSpan("restore from the bucket")()
 	var revision int64
 	err := r.retry("read the revision", r.undamagedMember(),
-		func(ctx context.Context, conn *way.Conn) (err error) {
+		func(ctx context.Context, conn *protocol.Conn) (err error) {
 			revision, err = load.Revision(ctx, conn)
 			return err
 		})
@@ -73,7 +73,7 @@ func (r *run) checkBucket() error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, 20*load.Patience)
+	ctx, cancel := context.WithTimeout(r.ctx, 20*load.OpTimeout)
 	defer cancel()
 	if err := r.server.RunUtl(ctx, "backup", "verify", r.bucket.url()); err != nil {
 		return fmt.Errorf("verify the bucket: %w", err)
@@ -85,7 +85,7 @@ func (r *run) checkBucket() error {
 }
 
 func checkUploaded(m *cluster.Member) error {
-	age, err := m.Unshipped()
+	age, err := m.BackupLag()
 	if age > 0 {
 		return errors.Join(err, fmt.Errorf("the oldest entry not uploaded is %v old", age))
 	}

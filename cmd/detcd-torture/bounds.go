@@ -24,7 +24,7 @@ const maxExtraDiskBytes = (256 + 256) * mib
 // recordBaseline records the maximum over all members, as a leader uses more than a follower.
 func (r *run) recordBaseline() error {
 	for _, m := range r.cluster.Members {
-		h, err := m.Holdings()
+		h, err := m.ResourceUsage()
 		if err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (r *run) checkLeaks() error {
 	limit.Descriptors += maxExtraDescriptors
 	limit.HeapBytes += maxExtraHeapBytes
 	return r.awaitEachMember("releases its clients' resources", func(m *cluster.Member) error {
-		h, err := m.Holdings()
+		h, err := m.ResourceUsage()
 		if h.Goroutines > limit.Goroutines || h.Descriptors > limit.Descriptors ||
 			h.HeapBytes > limit.HeapBytes {
 			return fmt.Errorf("it has %s; the limit is %s", formatResources(h), formatResources(limit))
@@ -69,7 +69,7 @@ func (r *run) checkLeaks() error {
 	})
 }
 
-func formatResources(h cluster.Holdings) string {
+func formatResources(h cluster.ResourceUsage) string {
 	return fmt.Sprintf("%d goroutines, %d descriptors and a heap of %d MiB",
 		h.Goroutines, h.Descriptors, h.HeapBytes/mib)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // A fault that does nothing would let every run pass.
-func TestBucket_TroublesStopWritesAndLoseNothing(t *testing.T) {
+func TestBucket_FaultsStopWritesAndLoseNothing(t *testing.T) {
 	b, err := newBucket(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

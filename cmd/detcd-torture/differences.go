@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// knownDifferences are the errors that only detcd may return under the calm load. Each quotes its
-// line in docs/differences.md.
+// knownDifferences are the errors that only detcd may return under the fault-free load. Each quotes
+// its line in docs/differences.md.
 var knownDifferences = []struct{ kind, line string }{
 	{"ResourceExhausted: detcd: this member is short of memory", "When memory is short"},
 	{"Unavailable: detcd: this member has no memory for another stream", "When memory is short"},
@@ -29,7 +29,7 @@ func checkErrorKinds(kinds, etcdKinds map[string]int) error {
 		}
 	}
 	if len(unexpected) > 0 {
-		return fmt.Errorf("under the calm load, clients got errors that etcd did not return:\n%s",
+		return fmt.Errorf("under the fault-free load, clients got errors that etcd did not return:\n%s",
 			strings.Join(unexpected, "\n"))
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // injection holds the random parameters of one fault.
@@ -118,13 +118,13 @@ func (in injection) slowDisk() error {
 	return in.killAll()
 }
 
-func (in injection) applyNetworkFault(t cluster.Trouble) error {
+func (in injection) applyNetworkFault(t cluster.NetworkFault) error {
 	in.cluster.Network.Set(t)
 	in.sleep(in.duration)
 	if in.rng.IntN(2) == 0 {
 		in.cluster.Network.Reset()
 	}
-	in.cluster.Network.Set(cluster.Trouble{})
+	in.cluster.Network.Set(cluster.NetworkFault{})
 	return nil
 }
 
@@ -147,13 +147,13 @@ func (in injection) partition() error {
 	}
 	chosen := partitions[in.rng.IntN(len(partitions))]
 	defer in.beginFault("partition %s %s", chosen.desc, in.victimNames())()
-	return in.applyNetworkFault(cluster.Trouble{Cut: chosen.cut})
+	return in.applyNetworkFault(cluster.NetworkFault{Cut: chosen.cut})
 }
 
 func (in injection) delay() error {
 	delay := randomDuration(in.rng, 10*time.Millisecond, 700*time.Millisecond).Round(time.Millisecond)
 	defer in.beginFault("delay of %v between members", delay)()
-	return in.applyNetworkFault(cluster.Trouble{Delay: delay})
+	return in.applyNetworkFault(cluster.NetworkFault{Delay: delay})
 }
 
 func (in injection) resetConnections() error {
@@ -223,7 +223,7 @@ func (in injection) moveLeader() error {
 	defer in.beginFault("leadership transfer from %s", leader.Name)()
 	ctx, cancel := context.WithTimeout(in.ctx, 5*time.Second)
 	defer cancel()
-	return in.withConn(leader, func(conn *way.Conn) error {
+	return in.withConn(leader, func(conn *protocol.Conn) error {
 		_, _ = pb.NewMaintenanceClient(conn).MoveLeader(ctx,
 			&pb.MoveLeaderRequest{TargetID: to.Header.MemberId})
 		return nil

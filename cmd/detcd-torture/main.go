@@ -22,7 +22,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
 	"github.com/detcd/detcd/cmd/detcd-torture/internal/pressure"
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/node/shellword"
+	"github.com/detcd/detcd/internal/shellword"
 )
 
 const usage = `Usage: detcd-torture [flags]

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // refused wants exit code 2, which tells a script that no server has failed.
@@ -98,10 +98,10 @@ func TestDrawSetup_DrawsEachPartBothWays(t *testing.T) {
 			"more data than memory": s.memoryLimit > 0 && s.bulkBytes > s.memoryLimit,
 			"less data than memory": s.bulkBytes < s.memoryLimit,
 
-			"gzip": slices.Contains(s.protocols, way.Gzip), "JSON": slices.Contains(s.protocols, way.JSON),
-			"websocket": slices.Contains(s.protocols, way.WebSocket),
+			"gzip": slices.Contains(s.protocols, protocol.Gzip), "JSON": slices.Contains(s.protocols, protocol.JSON),
+			"websocket": slices.Contains(s.protocols, protocol.WebSocket),
 
-			"cancel": p.Manners.Cancel, "stall": p.Manners.Stall, "hang up": p.Manners.HangUp,
+			"cancel": p.Misbehavior.Cancel, "stall": p.Misbehavior.Stall, "hang up": p.Misbehavior.HangUp,
 			"bulk": p.Bulk, "steady": p.Steady, "bursts": p.Bursts, "kube": p.Kube,
 			"leases": p.Leases, "locks": p.Locks, "admin": p.Admin, "compactor": p.Compactor,
 		} {

@@ -23,7 +23,7 @@ type recorder struct {
 	start    time.Time
 	spans    []report.Span
 	faults   int
-	checked  load.Judged
+	checked  load.CheckCounts
 	errors   map[string]report.Error
 
 	// The sampling goroutine owns these until it exits.
@@ -55,13 +55,13 @@ func (r *recorder) beginFault(format string, args ...any) (end func()) {
 	return end
 }
 
-func (r *recorder) recordPhase(checked load.Judged, calm bool, kinds map[string]int) {
+func (r *recorder) recordPhase(checked load.CheckCounts, faultFree bool, kinds map[string]int) {
 	r.checked.Add(checked)
 	for kind, n := range kinds {
 		e := r.errors[kind]
 		e.Kind = kind
-		if calm {
-			e.Calm += n
+		if faultFree {
+			e.FaultFree += n
 		} else {
 			e.Storm += n
 		}
@@ -109,7 +109,7 @@ func (r *run) startSampling(tb *testbed) (end func()) {
 
 func (r *recorder) recordSample(tb *testbed, now, interval time.Duration) {
 	t := tb.world.Tally
-	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.GivenUp.Swap(0)} {
+	for i, n := range []int64{t.Answered.Swap(0), t.Failed.Swap(0), t.Abandoned.Swap(0)} {
 		r.rates[i].Add(now, float64(n)/interval.Seconds())
 	}
 	for i, m := range tb.cluster.Members {
@@ -132,7 +132,7 @@ func (r *run) writeReport(path string, seed uint64, failure error) error {
 		r.errors[kind] = e
 	}
 	page.Errors = slices.SortedFunc(maps.Values(r.errors), func(a, b report.Error) int {
-		return cmp.Or(b.Calm-a.Calm, b.Storm-a.Storm, strings.Compare(a.Kind, b.Kind))
+		return cmp.Or(b.FaultFree-a.FaultFree, b.Storm-a.Storm, strings.Compare(a.Kind, b.Kind))
 	})
 	if failure != nil {
 		page.Failure = fmt.Sprintf("%.20000s", failure)

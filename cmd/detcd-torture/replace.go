@@ -9,7 +9,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // replace replaces a member that has lost its data, following docs/disaster-recovery.md.
@@ -22,7 +22,7 @@ func (t *testbed) replace(m *cluster.Member) error {
 	// reconfigure retries a change, and checks the member list first, as a response may be lost.
 	reconfigure := func(desc string, done func(*pb.Member) bool,
 		apply func(context.Context, pb.ClusterClient, *pb.Member) error) error {
-		return t.retry(m.Name+" is "+desc, other, func(ctx context.Context, conn *way.Conn) error {
+		return t.retry(m.Name+" is "+desc, other, func(ctx context.Context, conn *protocol.Conn) error {
 			members := pb.NewClusterClient(conn)
 			list, err := members.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 			if err != nil {

@@ -17,8 +17,9 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
 )
 
-// A round is a storm (a phase with faults) and a calm phase. Their clients run for these durations.
-const stormDuration, calmDuration = 25 * time.Second, 10 * time.Second
+// A round is a storm (a phase with faults) and a fault-free phase. Their clients run for these
+// durations.
+const stormDuration, faultFreeDuration = 25 * time.Second, 10 * time.Second
 
 // Some rounds begin with steady updates, until steadyPhaseBytes or steadyPhaseTimeout is reached.
 const steadyPhaseBytes, steadyPhaseTimeout = 1024 * mib, 2 * time.Minute
@@ -40,10 +41,10 @@ type run struct {
 	bucket     *bucket // nil without continuous backup
 	// dir is this run's subdirectory of options.dir.
 	dir, collectorAddr string
-	// etcdErrors counts etcd's errors under the calm load by kind. It is nil without -etcd.
+	// etcdErrors counts etcd's errors under the fault-free load by kind. It is nil without -etcd.
 	etcdErrors map[string]int
 	// baseline is the members' resource usage before the first storm.
-	baseline cluster.Holdings
+	baseline cluster.ResourceUsage
 }
 
 // runSeed runs one seed, and reports whether it passed.
@@ -58,7 +59,7 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 	}
 	r.bucketRand = rand.New(rand.NewPCG(seed, 1))
 	// Windows lets few users create the bucket's symlink.
-	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.Ships && runtime.GOOS != "windows"
+	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.SupportsBackup && runtime.GOOS != "windows"
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	defer r.cancel(nil)
 	r.testbeds.Store(new([]*testbed))
@@ -165,7 +166,7 @@ func (r *run) execute() {
 			return
 		}
 		start := time.Now()
-		if !r.check(r.storm()) || !r.check(r.calm(round)) {
+		if !r.check(r.storm()) || !r.check(r.faultFree(round)) {
 			return
 		}
 		isLastRound := time.Until(deadline) < time.Since(start)/2
@@ -194,10 +195,10 @@ func (r *run) runPhase(tb *testbed, plan load.Plan, seed uint64,
 	r.check(body(p))
 	p.Stop()
 	r.check(tb.clearAlarms())
-	checked, err := p.Judge()
+	checked, err := p.Check()
 	r.check(err)
 	if tb == r.testbed {
-		r.recordPhase(checked, plan.Calm, p.Errors.Kinds())
+		r.recordPhase(checked, plan.FaultFree, p.Errors.Kinds())
 	}
 	return p
 }
@@ -231,7 +232,7 @@ func (r *run) storm() error {
 // steadyPhase writes continuously without faults. That exposes disk garbage which is only collected
 // at startup or when idle.
 func (r *run) steadyPhase() error {
-	plan := load.Plan{Steady: true, Haste: 3, Kube: true, Compactor: true}
+	plan := load.Plan{Steady: true, RateFactor: 3, Kube: true, Compactor: true}
 	r.runPhase(r.testbed, plan, r.rand.Uint64(), func(p *load.Phase) error {
 		defer r.beginSpan("steady updates")()
 		for deadline := time.Now().Add(steadyPhaseTimeout); time.Now().Before(deadline) && r.ctx.Err() == nil &&

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 const (
@@ -24,8 +24,8 @@ type setup struct {
 	backups                       bool  // continuous backup; chosen by runSeed
 	memoryLimit, quota, retainLog int64 // in bytes; 0 if unset
 	bulkBytes                     int64 // initial size of the store
-	misbehavior                   load.Manners
-	protocols                     []way.Kind
+	misbehavior                   load.Misbehavior
+	protocols                     []protocol.Kind
 	serializable                  bool // some reads are serializable
 }
 
@@ -34,7 +34,7 @@ func randomSetup(r *rand.Rand) setup {
 	s := setup{
 		members: []int{1, 3, 3, 5}[r.IntN(4)], bulkBytes: smallStore,
 		tls: oneIn(3), auth: oneIn(3), tracing: oneIn(4), repairFromPeers: oneIn(2),
-		misbehavior: load.Manners{Cancel: !oneIn(3), Stall: !oneIn(4), HangUp: !oneIn(4)},
+		misbehavior: load.Misbehavior{Cancel: !oneIn(3), Stall: !oneIn(4), HangUp: !oneIn(4)},
 	}
 	switch r.IntN(5) {
 	case 0, 1:
@@ -50,12 +50,12 @@ func randomSetup(r *rand.Rand) setup {
 		s.retainLog = 200 * mib
 	}
 	s.serializable = !oneIn(3)
-	s.protocols = []way.Kind{way.Etcd, way.Plain, way.Odd}
+	s.protocols = []protocol.Kind{protocol.Etcd, protocol.Plain, protocol.Odd}
 	if !oneIn(3) {
-		s.protocols = append(s.protocols, way.Gzip)
+		s.protocols = append(s.protocols, protocol.Gzip)
 	}
 	if !oneIn(3) {
-		s.protocols = append(s.protocols, way.JSON, way.WebSocket)
+		s.protocols = append(s.protocols, protocol.JSON, protocol.WebSocket)
 	}
 	return s
 }
@@ -98,7 +98,7 @@ func (s setup) String() string {
 		{s.memoryLimit > 0, fmt.Sprint("memory limit ", s.memoryLimit/mib, " MiB")},
 		{s.quota > 0, fmt.Sprint("quota ", s.quota/mib, " MiB")},
 		{s.retainLog > 0, fmt.Sprint("--retain-log ", s.retainLog/mib, " MiB")},
-		{slices.Contains(s.protocols, way.Gzip), "gzip"}, {slices.Contains(s.protocols, way.JSON), "JSON"},
+		{slices.Contains(s.protocols, protocol.Gzip), "gzip"}, {slices.Contains(s.protocols, protocol.JSON), "JSON"},
 		{s.serializable, "serializable reads"},
 		{s.misbehavior.Cancel, "clients cancel"}, {s.misbehavior.Stall, "clients stop reading"},
 		{s.misbehavior.HangUp, "clients disconnect"},
@@ -110,13 +110,13 @@ func (s setup) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// calmPlan is the load for the comparison with etcd: all kinds of clients, all well-behaved.
-var calmPlan = load.Plan{Calm: true, Bulk: true, Steady: true, Bursts: true, Kube: true,
+// faultFreePlan is the load for the comparison with etcd: all kinds of clients, all well-behaved.
+var faultFreePlan = load.Plan{FaultFree: true, Bulk: true, Steady: true, Bursts: true, Kube: true,
 	Leases: true, Locks: true, Admin: true, Compactor: true}
 
 // stormPlan chooses the clients of a storm.
 func (s setup) stormPlan(r *rand.Rand) load.Plan {
 	usually := func() bool { return r.IntN(4) > 0 }
-	return load.Plan{Manners: s.misbehavior, Bulk: usually(), Steady: usually(), Bursts: r.IntN(2) == 0,
+	return load.Plan{Misbehavior: s.misbehavior, Bulk: usually(), Steady: usually(), Bursts: r.IntN(2) == 0,
 		Kube: usually(), Leases: usually(), Locks: usually(), Admin: usually(), Compactor: usually()}
 }

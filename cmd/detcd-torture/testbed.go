@@ -12,7 +12,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
 	"github.com/detcd/detcd/cmd/detcd-torture/load"
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // steadyBytesPerSecond is the write rate of the steady updates, summed over all members' disks.
@@ -42,8 +42,8 @@ func (r *run) newTestbed(name string, program cluster.Program, members int) (*te
 	}
 	w := &load.World{Addresses: c.Addresses(), TLS: c.TLS, Detcd: program.Detcd, Fail: config.Fail,
 		BulkKeys: int(r.setup.bulkBytes / load.BulkValueBytes), SteadyBytes: steadyBytesPerSecond / members,
-		Ways: r.setup.protocols, Stale: r.setup.serializable, Tally: new(load.Tally)}
-	if r.setup.quota > 0 { // the calm load's revision history between two compactions must fit
+		Protocols: r.setup.protocols, Stale: r.setup.serializable, Tally: new(load.Tally)}
+	if r.setup.quota > 0 { // the fault-free load's revision history between two compactions must fit
 		w.SteadyBytes = min(w.SteadyBytes, int(r.setup.quota/24))
 	}
 	tb := &testbed{r.ctx, c, w, r.recorder}
@@ -52,7 +52,7 @@ func (r *run) newTestbed(name string, program cluster.Program, members int) (*te
 }
 
 // withConn calls do with a new connection to m, as root.
-func (t *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
+func (t *testbed) withConn(m *cluster.Member, do func(*protocol.Conn) error) error {
 	conn, err := t.world.Dial(m.Client)
 	if err != nil {
 		return err
@@ -65,10 +65,10 @@ func (t *testbed) withConn(m *cluster.Member, do func(*way.Conn) error) error {
 func (t *testbed) retry(
 	desc string,
 	m *cluster.Member,
-	do func(context.Context, *way.Conn) error,
+	do func(context.Context, *protocol.Conn) error,
 ) error {
 	return load.Eventually(t.runCtx, desc, func(ctx context.Context) error {
-		return t.withConn(m, func(conn *way.Conn) error { return do(ctx, conn) })
+		return t.withConn(m, func(conn *protocol.Conn) error { return do(ctx, conn) })
 	})
 }
 
@@ -86,8 +86,8 @@ func (t *testbed) bootstrap(auth bool) error {
 }
 
 func (t *testbed) fill() error {
-	return t.withConn(t.cluster.Members[0], func(conn *way.Conn) error {
-		ctx, cancel := context.WithTimeout(t.runCtx, 10*load.Patience)
+	return t.withConn(t.cluster.Members[0], func(conn *protocol.Conn) error {
+		ctx, cancel := context.WithTimeout(t.runCtx, 10*load.OpTimeout)
 		defer cancel()
 		if err := t.world.Fill(ctx, conn); err != nil {
 			return fmt.Errorf("fill the store: %w", err)
@@ -98,15 +98,15 @@ func (t *testbed) fill() error {
 
 // setLogins makes clients authenticate.
 func (t *testbed) setLogins() {
-	t.world.Root = way.NewLogin("root", "root")
-	t.world.App = way.NewLogin("app", "app")
+	t.world.Root = protocol.NewLogin("root", "root")
+	t.world.App = protocol.NewLogin("app", "app")
 }
 
 func (t *testbed) enableAuth() error {
-	ctx, cancel := context.WithTimeout(t.runCtx, load.Patience)
+	ctx, cancel := context.WithTimeout(t.runCtx, load.OpTimeout)
 	defer cancel()
 	defer t.setLogins()
-	return t.withConn(t.cluster.Members[0], func(conn *way.Conn) (errs error) {
+	return t.withConn(t.cluster.Members[0], func(conn *protocol.Conn) (errs error) {
 		auth := pb.NewAuthClient(conn)
 		collect := func(_ any, err error) { errs = errors.Join(errs, err) }
 		for _, name := range []string{"root", "app"} {
@@ -130,7 +130,7 @@ func (t *testbed) enableAuth() error {
 func (t *testbed) checkServing(ctx context.Context, m *cluster.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return t.withConn(m, func(conn *way.Conn) error {
+	return t.withConn(m, func(conn *protocol.Conn) error {
 		if _, err := load.Revision(ctx, conn); err != nil {
 			return err
 		}
@@ -197,7 +197,7 @@ func (t *testbed) undamagedMember() *cluster.Member {
 func (t *testbed) status(m *cluster.Member) (status *pb.StatusResponse) {
 	ctx, cancel := context.WithTimeout(t.runCtx, 5*time.Second)
 	defer cancel()
-	_ = t.withConn(m, func(conn *way.Conn) (err error) {
+	_ = t.withConn(m, func(conn *protocol.Conn) (err error) {
 		status, err = pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 		return err
 	})

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/config"
 )
 
-func backupSettings(t *testing.T, args ...string) (server.Config, error) {
+func backupSettings(t *testing.T, args ...string) (config.Member, error) {
 	t.Helper()
 	o := newOptions()
 	if err := o.parseCommandLine(args, io.Discard); err != nil {

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/bitnami"
 )
 
 // applyChartDefaults applies the flag values from the Helm chart's variables. It runs after
 // parseCommandLine, and before parseEnvironment.
-func (o options) applyChartDefaults(d chart.Defaults) error {
+func (o options) applyChartDefaults(d bitnami.Defaults) error {
 	for name, value := range d.Flags {
 		if opt := o[name]; opt.source == fromDefault {
 			if err := opt.assign(value, fromDefault); err != nil {
@@ -45,7 +45,7 @@ func (o options) applyChartDefaults(d chart.Defaults) error {
 		}
 		switch {
 		case d.Settings[variable] == "" && (opt == nil || !opt.needsValue()):
-		case opt == nil && chart.Guards(variable):
+		case opt == nil && bitnami.IsSecuritySetting(variable):
 			return fmt.Errorf("%s looks like a security setting, but matches no flag: unset it, "+
 				"or use the equivalent flag (see --help)", variable)
 		case opt == nil:

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/bitnami"
 )
 
 // Settings that the chart's image writes into etcd's configuration file are flags here, by the
@@ -49,7 +49,7 @@ func TestChart_WhatComesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	var warnings []string
-	d := chart.Defaults{
+	d := bitnami.Defaults{
 		Flags: map[string]string{"name": "offered", "max-txn-ops": "9", "data-dir": "offered", "wal-dir": "offered"}, File: file,
 		Settings: map[string]string{"ETCD_CFG_MAX_LEARNERS": "2", "ETCD_CFG_MAX_REQUEST_BYTES": "2", "ETCD_CFG_NO_SUCH": "2"},
 		Warn:     func(w string) { warnings = append(warnings, w) },
@@ -80,7 +80,7 @@ func TestChart_WhatComesFirst(t *testing.T) {
 // A member that was told to look at certificates, and does not know how, must not let everybody in.
 func TestChart_WhatIsAboutSecurityIsNotDropped(t *testing.T) {
 	for variable, value := range map[string]string{"ETCD_CFG_CA_FILE": "ca.pem", "ETCD_CFG_CLIENT_CERT_AUTH": "of course", "ETCD_CFG_PEER_CERT_ALLOWED": "x"} {
-		theirs, _, err := chart.Read([]string{variable + "=" + value})
+		theirs, _, err := bitnami.Read([]string{variable + "=" + value})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )

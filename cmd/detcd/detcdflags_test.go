@@ -9,7 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/bitnami"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -23,18 +24,18 @@ type input struct {
 }
 
 // load does what run does before it starts the server.
-func (in input) load(t *testing.T) (server.Config, error) {
+func (in input) load(t *testing.T) (config.Member, error) {
 	args := append([]string{"--log-level=error"}, in.args...)
 	if in.file != "" {
 		args = append(args, "--config-file", tempFile(t, "log-level: error\n"+in.file))
 	}
 	o := newOptions()
 	if err := o.parseCommandLine(args, io.Discard); err != nil {
-		return server.Config{}, err
+		return config.Member{}, err
 	}
-	theirs, environ, err := chart.Read(in.environ)
+	theirs, environ, err := bitnami.Read(in.environ)
 	if err != nil {
-		return server.Config{}, err
+		return config.Member{}, err
 	}
 	defaults := theirs.Defaults()
 	if in.chartFile != "" {
@@ -66,7 +67,7 @@ func everySource(settings values) []input {
 	return all
 }
 
-func fieldOf(cfg server.Config, field string) string {
+func fieldOf(cfg config.Member, field string) string {
 	v := reflect.ValueOf(cfg)
 	for name := range strings.SplitSeq(field, ".") {
 		v = v.FieldByName(name)
@@ -77,7 +78,7 @@ func fieldOf(cfg server.Config, field string) string {
 // ownRow says what one of detcd's own settings must do.
 type ownRow struct {
 	value       string
-	field, want string // of server.Config
+	field, want string // of config.Member
 	needs       values // without these it has no effect
 	bad         []string
 }

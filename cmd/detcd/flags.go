@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // support describes how detcd handles a flag.
@@ -62,7 +62,7 @@ type spec struct {
 	support support
 	// help describes a supported flag. For the others it is the reason in the warning or error.
 	help string
-	// field names the server.Config field for the value. If empty, settings.go reads the flag.
+	// field names the config.Member field for the value. If empty, settings.go reads the flag.
 	field string
 	// alias names the flag that replaces this deprecated one.
 	alias string
@@ -393,7 +393,7 @@ func (o *option) isDefault() bool {
 }
 
 // fillConfig sets the fields of cfg that flagTable names.
-func (o options) fillConfig(cfg *server.Config) {
+func (o options) fillConfig(cfg *config.Member) {
 	fields := reflect.ValueOf(cfg).Elem()
 	for _, s := range flagTable {
 		if s.field == "" {

@@ -10,9 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 // parseOptions reads a command line and environment as run does, without starting anything.
@@ -29,15 +30,15 @@ func parseOptions(t *testing.T, args []string, environ []string) (options, error
 }
 
 // settings does all that a start does before the server.
-func settings(t *testing.T, args []string, environ []string) (server.Config, []string, error) {
+func settings(t *testing.T, args []string, environ []string) (config.Member, []string, error) {
 	t.Helper()
 	o, err := parseOptions(t, args, environ)
 	if err != nil {
-		return server.Config{}, nil, err
+		return config.Member{}, nil, err
 	}
 	warnings, err := o.checkSupport()
 	if err != nil {
-		return server.Config{}, warnings, err
+		return config.Member{}, warnings, err
 	}
 	cfg, _, err := o.serverConfig()
 	return cfg, warnings, err
@@ -212,13 +213,13 @@ func TestFlags_Fates(t *testing.T) {
 func TestFlags_AutoCompaction(t *testing.T) {
 	for _, c := range []struct {
 		args []string
-		want node.History
+		want core.History
 	}{
-		{nil, node.History{}},
-		{[]string{"--auto-compaction-retention=1"}, node.History{Time: time.Hour}},
-		{[]string{"--auto-compaction-retention=30m"}, node.History{Time: 30 * time.Minute}},
-		{[]string{"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"}, node.History{Revisions: 1000}},
-		{[]string{"--auto-compaction-retention=-1h"}, node.History{}},
+		{nil, core.History{}},
+		{[]string{"--auto-compaction-retention=1"}, core.History{Time: time.Hour}},
+		{[]string{"--auto-compaction-retention=30m"}, core.History{Time: 30 * time.Minute}},
+		{[]string{"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"}, core.History{Revisions: 1000}},
+		{[]string{"--auto-compaction-retention=-1h"}, core.History{}},
 	} {
 		if cfg, warnings, err := settings(t, c.args, nil); err != nil || len(warnings) > 0 || cfg.History != c.want {
 			t.Errorf("%v: %+v, warnings %q, error %v; want %+v", c.args, cfg.History, warnings, err, c.want)

@@ -5,12 +5,13 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 )
 
 // validateFollow rejects invalid --follow flags, lest an ordinary cluster be mistaken for a shadow.
 // It runs before the arguments are logged, as a rejected value may contain a password.
-func (o options) validateFollow(cfg *server.Config) error {
+func (o options) validateFollow(cfg *config.Member) error {
 	switch {
 	case strings.Contains(cfg.FollowUser, ":"):
 		return errors.New("--follow-user must not contain a password: use --follow-password-file")

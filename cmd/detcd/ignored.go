@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v2"
 
-	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/netio/bitnami"
 )
 
 // etcd ignores unknown keys and variables, and flags beside a file. Installers rely on that, so
@@ -138,7 +138,7 @@ func (o options) checkKey(section fileSection, key string, value any, withOwn bo
 		return ""
 	case slices.Contains(chartSwitches, name):
 		return "use the variable " + environmentName(name)
-	case opt == nil && (section.isTLS || section.prefix == "" && chart.Guards(environmentName(key))):
+	case opt == nil && (section.isTLS || section.prefix == "" && bitnami.IsSecuritySetting(environmentName(key))):
 		return "it looks like a security setting, but matches none. Correct it, or remove it"
 	case opt == nil && withOwn && section.prefix == "" && o.usesFeatureOf(key):
 		return "it looks like a setting of a feature in use, but matches none. Correct it, or " +

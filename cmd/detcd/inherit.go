@@ -96,7 +96,7 @@ func (in *inheritance) readFile(path string) error {
 	if _, err := flagsAndEnv.parseEnvironment(in.restrictionVariables()); err != nil {
 		return err
 	}
-	data, written, err := readConfigFile(in.process.Seen(path))
+	data, written, err := readConfigFile(in.process.HostPath(path))
 	if err != nil {
 		return fmt.Errorf("etcd's configuration file %s: %w", path, err)
 	}

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/build"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/statemachine/format"
 )

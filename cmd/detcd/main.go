@@ -22,15 +22,18 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/detcd/detcd/cmd/detcd/slack"
-	"github.com/detcd/detcd/netio/build"
-	"github.com/detcd/detcd/netio/chart"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/internal/shellword"
+	"github.com/detcd/detcd/netio/bitnami"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/shellword"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/node/shadow"
 )
 
 // Exit codes, as in etcd.
@@ -69,7 +72,7 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 		return exitOK
 	}
 	interactive := isTerminal(stderr) && !invokedAsEtcd(program)
-	chartEnv, environ, err := chart.Read(environ)
+	chartEnv, environ, err := bitnami.Read(environ)
 	if err == nil {
 		err = o.applyChartDefaults(chartEnv.Defaults())
 	}
@@ -98,12 +101,12 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 
 // configure builds the configuration and the logger, and logs the warnings. interactive is set if
 // stderr is a user's terminal.
-func configure(o options, argErr error, args, environ []string, interactive bool) (server.Config, *zap.Logger, error) {
+func configure(o options, argErr error, args, environ []string, interactive bool) (config.Member, *zap.Logger, error) {
 	if argErr != nil {
-		return server.Config{}, nil, argErr
+		return config.Member{}, nil, argErr
 	}
 	if err := checkVariableNames(environ); err != nil {
-		return server.Config{}, nil, err
+		return config.Member{}, nil, err
 	}
 	file := o.getString("config-file")
 	if file == "" {
@@ -124,15 +127,15 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 		err = o.resolveAliases()
 	}
 	if err != nil {
-		return server.Config{}, nil, err
+		return config.Member{}, nil, err
 	}
 	supportWarnings, err := o.checkSupport()
 	if err != nil {
-		return server.Config{}, nil, err
+		return config.Member{}, nil, err
 	}
 	cfg, notes, err := o.serverConfig()
 	if err != nil {
-		return server.Config{}, nil, err
+		return config.Member{}, nil, err
 	}
 	format, outputs := o.getString("log-format"), o.getList("log-outputs")
 	if o["log-format"].source == fromDefault {
@@ -143,7 +146,7 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 		Queued: true,
 	})
 	if err != nil {
-		return server.Config{}, nil, err
+		return config.Member{}, nil, err
 	}
 	cfg.Logger, cfg.RepairCommand = logger, repairCommand(os.Args[0], args, file)
 	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", redactArgs(args)))
@@ -215,7 +218,7 @@ func (o options) logRotationConfig() string {
 func logFormat(format string, outputs []string, interactive bool) string {
 	onTerminal := !slices.ContainsFunc(outputs, func(o string) bool { return o != "stderr" && o != "default" })
 	if interactive && onTerminal {
-		return logging.Person
+		return logging.TerminalFormat
 	}
 	return format
 }
@@ -228,15 +231,15 @@ func isTerminal(w io.Writer) bool {
 
 // serveOnce runs one server, and returns an exit code, mustRejoin or mustReopen. A signal cancels
 // startCtx.
-func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Config,
-	chartEnv *chart.Environment, logger *zap.Logger) int {
+func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Member,
+	chartEnv *bitnami.Environment, logger *zap.Logger) int {
 	runCtx, stop := context.WithCancel(context.Background())
 	defer stop()
 	go paceGC(runCtx)
 	if !cfg.Profiles {
 		runtime.MemProfileRate = 0 // without pprof, the samples would waste a megabyte
 	}
-	protector := chartEnv.Protector(&cfg)
+	protector := chartEnv.AuthEnabler(&cfg)
 	var s *server.Server
 	err := chartEnv.Begin(startCtx, &cfg)
 	if err == nil {
@@ -246,10 +249,10 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 		logger.Info("received signal before the member was started")
 		return exitOK
 	}
-	if errors.Is(err, node.ErrReopen) {
+	if errors.Is(err, core.ErrReopen) {
 		return mustReopen
 	}
-	removed := errors.Is(err, node.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
+	removed := errors.Is(err, membership.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
 	if removed && chartEnv.CanRejoin(&cfg) {
 		return mustRejoin
 	}
@@ -276,23 +279,23 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 	}()
 	select {
 	case err := <-s.Failed():
-		if errors.Is(err, node.ErrReopen) {
+		if errors.Is(err, core.ErrReopen) {
 			ctx, cancel := context.WithTimeout(startCtx, config.StopTimeout(&cfg))
 			defer cancel()
 			_ = s.Close(ctx) // the member has stopped already
 			return mustReopen
 		}
-		if errors.Is(err, node.ErrRemoved) && chartEnv.CanRejoin(&cfg) {
+		if errors.Is(err, membership.ErrRemoved) && chartEnv.CanRejoin(&cfg) {
 			return closeRemovedPod(s, signals, logger)
 		}
-		if errors.Is(err, node.ErrRemoved) {
+		if errors.Is(err, membership.ErrRemoved) {
 			logger.Error("the member has been permanently removed from the cluster; shutting "+
 				"down. To rejoin, add it as a new member with an empty data directory",
 				// The error shows whether the disk was lost.
 				zap.String("data-dir", cfg.DataDir), zap.Error(err))
 			break
 		}
-		if errors.Is(err, node.ErrDiffers) && !cfg.RepairFromPeers {
+		if errors.Is(err, integrity.ErrDiffers) && !cfg.RepairFromPeers {
 			logger.Error("the member is quarantined and serves only status requests; stop it and "+
 				"repair it (docs/corruption.md)", zap.Error(err))
 			s.Quarantine()
@@ -304,14 +307,14 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg server.Co
 		// The member has already stopped: after a disk failure it must not write or acknowledge
 		// anything.
 		msg := "the member failed; shutting down"
-		if errors.Is(err, node.ErrBootstrapped) {
+		if errors.Is(err, membership.ErrBootstrapped) {
 			msg = "the member cannot start: its data is missing"
 		}
-		if errors.Is(err, node.ErrFollowFlag) {
+		if errors.Is(err, shadow.ErrFollowFlag) {
 			msg = "the member cannot start: --follow does not match the cluster's state"
 		}
 		fields := []zap.Field{zap.Error(err)}
-		var bug *driver.Bug
+		var bug *driver.PanicError
 		if errors.As(err, &bug) {
 			fields = append(fields, zap.ByteString("stack", bug.Stack))
 		}

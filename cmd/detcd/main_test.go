@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }

@@ -164,7 +164,7 @@ func (m *migration) record() error {
 	if in.getString("client-cert-file") != "" {
 		pair = "client-"
 	}
-	answers := migrate.Answers{CertFile: in.process.Abs(in.getString(pair + "cert-file")),
+	answers := migrate.ProbeResults{CertFile: in.process.Abs(in.getString(pair + "cert-file")),
 		KeyFile: in.process.Abs(in.getString(pair + "key-file"))}
 	if err := in.probe(&answers); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (m *migration) record() error {
 }
 
 func (m *migration) compare() error {
-	var etcd migrate.Answers
+	var etcd migrate.ProbeResults
 	text, err := os.ReadFile(m.with)
 	if err == nil {
 		err = json.Unmarshal(text, &etcd)
@@ -191,7 +191,7 @@ func (m *migration) compare() error {
 	if err != nil {
 		return err
 	}
-	detcd := migrate.Answers{CertFile: etcd.CertFile, KeyFile: etcd.KeyFile}
+	detcd := migrate.ProbeResults{CertFile: etcd.CertFile, KeyFile: etcd.KeyFile}
 	if err := in.probe(&detcd); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (m *migration) compare() error {
 }
 
 // probe adds the answers of the ports that these settings open.
-func (o options) probe(a *migrate.Answers) error {
+func (o options) probe(a *migrate.ProbeResults) error {
 	clients := slices.Concat(o.getURLs("listen-client-urls"), o.getURLs("listen-client-http-urls"))
 	return cmp.Or(a.Probe(migrate.Client, clients),
 		a.Probe(migrate.Peer, o.getURLs("listen-peer-urls")))

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -57,7 +57,7 @@ func TestMigrate_ComparesAccessWithStockEtcd(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !processtest.Poll(suite.Timeout(), 10*time.Millisecond, func() bool {
-					return !m.Runs() || strings.Contains(m.LogText(), "ready to serve client requests")
+					return !m.IsRunning() || strings.Contains(m.LogText(), "ready to serve client requests")
 				}) {
 					t.Fatal("the server is not ready")
 				}

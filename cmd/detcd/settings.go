@@ -10,10 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/server/secrets"
 	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 // maxElectionMs is etcd's limit on --election-timeout.
@@ -22,9 +23,9 @@ const maxElectionMs = 50000
 // maxNameBytes limits a member's name, which all members store in each snapshot.
 const maxNameBytes = 4096
 
-// serverConfig validates the flags as etcd does, and converts them to a server.Config. It also
+// serverConfig validates the flags as etcd does, and converts them to a config.Member. It also
 // derives the defaults that depend on other flags. notes are lines for the log.
-func (o options) serverConfig() (cfg server.Config, notes []string, err error) {
+func (o options) serverConfig() (cfg config.Member, notes []string, err error) {
 	if err := o.validate(); err != nil {
 		return cfg, nil, err
 	}
@@ -219,7 +220,7 @@ func (o options) compactionRetention() (time.Duration, error) {
 
 // compactionPolicy returns the auto-compaction retention. A zero or negative one disables
 // auto-compaction.
-func (o options) compactionPolicy() (policy node.History) {
+func (o options) compactionPolicy() (policy core.History) {
 	retention, _ := o.compactionRetention() // already validated
 	if retention = max(retention, 0); o.getString("auto-compaction-mode") == "revision" {
 		policy.Revisions = int64(retention)
@@ -241,7 +242,7 @@ func checkBind(u url.URL) error {
 
 // setDefaultAdvertiseHost puts this machine's address into default advertised URLs if the member
 // listens on all addresses. Other machines could not reach it at localhost.
-func (o options) setDefaultAdvertiseHost(cfg *server.Config) []string {
+func (o options) setDefaultAdvertiseHost(cfg *config.Member) []string {
 	replace := func(advertised []url.URL, listen []url.URL, flag string) bool {
 		if o[flag].source != fromDefault || len(listen) == 0 || listen[0].Hostname() != "0.0.0.0" {
 			return false

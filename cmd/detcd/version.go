@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/version"
 
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
 )
 
 // printVersion starts with the line that scripts look for: the etcd version that the API matches.

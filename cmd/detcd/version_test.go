@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // The binary that the Makefile builds, and the one that go build makes of a repository, show the commit.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // notYet is what a server says of calls that it does not have.

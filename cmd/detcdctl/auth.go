@@ -25,7 +25,7 @@ func (a *app) authCommand() *cobra.Command {
 				return "Authentication Disabled", err
 			}),
 		requestCommand(a, "status", "Show whether authentication is enabled", request.AuthStatus,
-			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthStatusRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthStatusRequest) (show.Printable, error) {
 				response, err := c.AuthStatus(ctx)
 				return show.AuthStatus((*pb.AuthStatusResponse)(response)), err
 			}))

@@ -41,7 +41,7 @@ func (a *app) blameCommand() *cobra.Command {
 				return a.blamePrefix(cmd, args, limit, view)
 			}
 			var hint string
-			err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				history, err := fetchVersions(ctx, c, args[0], limit)
 				if err == nil && len(history.Versions) == 0 {
 					keys := keyScan{client: c, key: args[0], timeout: a.global.commandTimeout}

@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // stamps are the times in what blame prints.

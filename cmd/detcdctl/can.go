@@ -46,7 +46,7 @@ func (a *app) roleCanCommand() *cobra.Command {
 
 func (a *app) roleCan(cmd *cobra.Command, q accessQuery) error {
 	var answer show.Can
-	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 		var err error
 		answer, err = q.evaluate(ctx, c)
 		// Skip this for a check of the caller, as users can see only their own roles.

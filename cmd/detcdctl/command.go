@@ -12,7 +12,7 @@ import (
 // requestCommand returns a command that parses its arguments into one request, sends it and prints
 // the response.
 func requestCommand[Req any](a *app, use, short string, parse func(args []string) (Req, error),
-	send func(context.Context, *clientv3.Client, Req) (show.Answer, error)) *cobra.Command {
+	send func(context.Context, *clientv3.Client, Req) (show.Printable, error)) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -21,7 +21,7 @@ func requestCommand[Req any](a *app, use, short string, parse func(args []string
 			if err != nil {
 				return err
 			}
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				return send(ctx, c, r)
 			})
 		},

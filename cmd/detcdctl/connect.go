@@ -171,7 +171,7 @@ func (a *app) commandContext() (context.Context, context.CancelFunc) {
 
 // call makes one short request and prints the response. The default exit code of its errors is
 // exitError.
-func (a *app) call(cmd *cobra.Command, request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
+func (a *app) call(cmd *cobra.Command, request func(context.Context, *clientv3.Client) (show.Printable, error)) error {
 	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (a *app) call(cmd *cobra.Command, request func(context.Context, *clientv3.C
 }
 
 // callAfterSetup is call for a command that has already called setup.
-func (a *app) callAfterSetup(request func(context.Context, *clientv3.Client) (show.Answer, error)) error {
+func (a *app) callAfterSetup(request func(context.Context, *clientv3.Client) (show.Printable, error)) error {
 	c, err := a.client()
 	if err != nil {
 		return err

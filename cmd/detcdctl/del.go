@@ -31,7 +31,7 @@ func (a *app) delCommand() *cobra.Command {
 					"You can provide `--range` flag to avoid the delay.\n", args[0], args[1])
 				time.Sleep(rangeDeleteDelay)
 			}
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				response, err := c.Delete(ctx, string(r.GetKey()), delOptions(r)...)
 				return show.Delete((*pb.DeleteRangeResponse)(response)), err
 			})

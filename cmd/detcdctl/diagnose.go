@@ -98,7 +98,7 @@ const adviceDropTLS = "The server does not use TLS: use http:// in --endpoints, 
 
 // tlsMismatch returns advice if only one of client and server uses TLS. It sends no credentials.
 func (a *app) tlsMismatch(ctx context.Context, endpoint string) string {
-	secure := probeProtocol(ctx, endpoint, tls.Answers)
+	secure := probeProtocol(ctx, endpoint, tls.SpeaksTLS)
 	switch {
 	case secure && !a.usesTLS(endpoint):
 		return "The server requires TLS: use https:// in --endpoints, with --cacert."

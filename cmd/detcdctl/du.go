@@ -44,7 +44,7 @@ func (a *app) duCommand() *cobra.Command {
 			if !cmd.Flags().Changed("descend") {
 				descend = a.terminal && len(args) == 0
 			}
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				inspect := inspectpb.NewInspectClient(c.ActiveConnection())
 				usage, err := inspect.Usage(ctx, req)
 				if err == nil && descend {

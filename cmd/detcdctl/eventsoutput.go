@@ -33,7 +33,7 @@ type missingMember struct {
 }
 
 // answer shows a timeline as text, or as JSON.
-func (t timeline) answer() show.Answer {
+func (t timeline) answer() show.Printable {
 	t.Events = append([]timelineEvent{}, t.Events...) // not null in JSON
 	lines := eventLines(t.Events, time.Local)
 	if len(lines) == 0 {
@@ -45,7 +45,7 @@ func (t timeline) answer() show.Answer {
 	}
 	lines = append(lines, "Each line names the members that recorded it, and ! marks a problem.",
 		"A restart empties a member's list: its server log has earlier events.\n")
-	return show.Told(strings.Join(lines, "\n"), t)
+	return show.Custom(strings.Join(lines, "\n"), t)
 }
 
 func eventLines(events []timelineEvent, zone *time.Location) (lines []string) {

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
+	"github.com/detcd/detcd/internal/shellword"
 	"github.com/detcd/detcd/node/inspectpb"
-	"github.com/detcd/detcd/node/shellword"
 )
 
 // Exit codes, the same as etcdctl's.

@@ -105,7 +105,7 @@ func (a *app) withShadow(cmd *cobra.Command, run func(*shadow) error) error {
 		return failure{exitError, err}
 	}
 	for _, reason := range s.memberErrors {
-		fmt.Fprintln(a.stderr, show.Harmless(reason))
+		fmt.Fprintln(a.stderr, show.EscapeLines(reason))
 	}
 	return orFailure(run(s), exitError)
 }

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // promoteOnTerminal starts follow promote as a person does, and returns that one's keyboard.
@@ -25,7 +25,7 @@ func promoteOnTerminal(t *testing.T, shadow *processCluster, flags ...string) (
 	c.Args = append(c.Args, flags...)
 	c.Env, c.Stdin, c.Stdout, c.Stderr = []string{asCommand + "=1"}, terminal, r, r
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true} // its keys make signals
-	processtest.EndWithUs(c)
+	processtest.KillOnParentExit(c)
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -14,12 +14,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// In these tests detcd is the source, too. TestPages_Shadow in netio/e2e has stock etcd.
+// In these tests detcd is the source, too. TestPages_Shadow in internal/e2e has stock etcd.
 
 const (
 	// ready is in the status of a shadow that can be promoted.
@@ -133,7 +133,7 @@ func TestFollow_TheFlagGoesAfterThePromotion(t *testing.T) {
 	flags := shadow.flags
 	shadow.kill()
 	shadow.flags = nil
-	ended := shadow.start().members[0].Process().EndsWithin(suite.Timeout())
+	ended := shadow.start().members[0].Process().ExitsWithin(suite.Timeout())
 	if log := shadow.log(0); !ended || !strings.Contains(log, "`detcdctl follow promote`") {
 		t.Fatalf("without the flag, ended: %v", ended)
 	}

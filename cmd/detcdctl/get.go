@@ -29,10 +29,10 @@ func (a *app) get(cmd *cobra.Command, f *request.Get, args []string) error {
 	if err := a.setup(cmd, f.ValueOnly); err != nil {
 		return err
 	}
-	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 		response, err := readRange(ctx, c, f.Stream, string(r.GetKey()), getOptions(r))
 		if err != nil {
-			return show.Answer{}, err
+			return show.Printable{}, err
 		}
 		return showGet(response), f.ShownAs(a.printer.Format())
 	})

@@ -151,7 +151,7 @@ func redactedValue(f *pflag.Flag) string {
 }
 
 // print writes a response in the requested format.
-func (a *app) print(answer show.Answer) error {
+func (a *app) print(answer show.Printable) error {
 	err := a.printer.Print(answer)
 	if errors.As(err, new(show.ErrFormat)) {
 		return failure{exitBadFeature, err}

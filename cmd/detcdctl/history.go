@@ -79,7 +79,7 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 	if a.terminal && (a.printer.Simple() || a.printer.Format() == "table") {
 		authors, err = a.fetchAuthors(keys, history.Events)
 		if err != nil && !isUnknownMethod(err) { // etcd records no authors
-			fmt.Fprintln(a.stderr, "Warning: failed to get times and authors:", show.Harmless(err.Error()))
+			fmt.Fprintln(a.stderr, "Warning: failed to get times and authors:", show.EscapeLines(err.Error()))
 		}
 	}
 	if err := a.print(show.HistoryWithAuthors(history, authors, f.values, a.view(f.view))); err != nil {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/detcd/detcd/decode"
+	"github.com/detcd/detcd/internal/decode"
 )
 
 // isKubeObject reports whether a Kubernetes API server stored value. JSON must have a uid, which a

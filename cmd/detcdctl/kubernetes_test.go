@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/netio/kubetest"
+	"github.com/detcd/detcd/internal/e2e/kubetest"
 )
 
 // These tests need a real Kubernetes: `make kube-test` runs them.

@@ -15,9 +15,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/kubetest"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/kubetest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // A running control plane moves from etcd to a shadow, by the cut-over of docs/migration.md.
@@ -147,7 +147,7 @@ func (c *processCluster) terminate(members ...int) (wait func()) {
 	}
 	return func() {
 		for _, i := range members {
-			if !c.members[i].Process().EndsWithin(suite.Timeout()) {
+			if !c.members[i].Process().ExitsWithin(suite.Timeout()) {
 				c.t.Fatalf("%s does not stop", c.clients[i])
 			}
 		}

@@ -20,20 +20,20 @@ func (a *app) leaseCommand() *cobra.Command {
 		a.leaseTimeToLiveCommand(), a.leaseListCommand(), a.leaseKeepAliveCommand())
 }
 
-func leaseGrant(ctx context.Context, c *clientv3.Client, r *pb.LeaseGrantRequest) (show.Answer, error) {
+func leaseGrant(ctx context.Context, c *clientv3.Client, r *pb.LeaseGrantRequest) (show.Printable, error) {
 	response, err := c.Grant(ctx, r.GetTTL())
 	if err != nil {
-		return show.Answer{}, fail(exitError, "failed to grant lease (%w)", err)
+		return show.Printable{}, fail(exitError, "failed to grant lease (%w)", err)
 	}
 	return show.LeaseGrant(&pb.LeaseGrantResponse{
 		Header: response.ResponseHeader, ID: int64(response.ID), TTL: response.TTL, Error: response.Error,
 	}), nil
 }
 
-func leaseRevoke(ctx context.Context, c *clientv3.Client, r *pb.LeaseRevokeRequest) (show.Answer, error) {
+func leaseRevoke(ctx context.Context, c *clientv3.Client, r *pb.LeaseRevokeRequest) (show.Printable, error) {
 	response, err := c.Revoke(ctx, clientv3.LeaseID(r.GetID()))
 	if err != nil {
-		return show.Answer{}, fail(exitError, "failed to revoke lease (%w)", err)
+		return show.Printable{}, fail(exitError, "failed to revoke lease (%w)", err)
 	}
 	return show.LeaseRevoke(r.GetID(), (*pb.LeaseRevokeResponse)(response)), nil
 }
@@ -41,14 +41,14 @@ func leaseRevoke(ctx context.Context, c *clientv3.Client, r *pb.LeaseRevokeReque
 func (a *app) leaseTimeToLiveCommand() *cobra.Command {
 	var f request.LeaseTimeToLive
 	c := requestCommand(a, "timetolive <leaseID> [options]", "Show the remaining TTL of a lease", f.Request,
-		func(ctx context.Context, c *clientv3.Client, r *pb.LeaseTimeToLiveRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, r *pb.LeaseTimeToLiveRequest) (show.Printable, error) {
 			var options []clientv3.LeaseOption
 			if r.GetKeys() {
 				options = append(options, clientv3.WithAttachedKeys())
 			}
 			response, err := c.TimeToLive(ctx, clientv3.LeaseID(r.GetID()), options...)
 			if err != nil {
-				return show.Answer{}, failure{exitBadConnection, err}
+				return show.Printable{}, failure{exitBadConnection, err}
 			}
 			return show.LeaseTimeToLive(&pb.LeaseTimeToLiveResponse{
 				Header: response.ResponseHeader, ID: int64(response.ID), TTL: response.TTL, GrantedTTL: response.GrantedTTL, Keys: response.Keys,
@@ -64,10 +64,10 @@ func (a *app) leaseListCommand() *cobra.Command {
 		Args:  cobra.NoArgs,
 		Short: "List all leases",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				response, err := c.Leases(ctx)
 				if err != nil {
-					return show.Answer{}, failure{exitBadConnection, err}
+					return show.Printable{}, failure{exitBadConnection, err}
 				}
 				all := &pb.LeaseLeasesResponse{Header: response.ResponseHeader}
 				for _, l := range response.Leases {
@@ -93,10 +93,10 @@ func (a *app) leaseKeepAliveCommand() *cobra.Command {
 			if !f.Once {
 				return a.keepAlive(cmd, id)
 			}
-			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.call(cmd, func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				response, err := c.KeepAliveOnce(ctx, id)
 				if err != nil {
-					return show.Answer{}, failure{exitBadConnection, err}
+					return show.Printable{}, failure{exitBadConnection, err}
 				}
 				return showKeepAlive(response), nil
 			})

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "record testdata/tape.json anew: stock etcdctl against the stock etcd that DETCD_CTL_SERVER names")

@@ -16,12 +16,12 @@ import (
 func (a *app) alarmCommand() *cobra.Command {
 	return parentCommand("alarm <subcommand>", "Manage alarms",
 		requestCommand(a, "list", "List all alarms", request.AlarmList,
-			func(ctx context.Context, c *clientv3.Client, _ *pb.AlarmRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, _ *pb.AlarmRequest) (show.Printable, error) {
 				response, err := c.AlarmList(ctx)
 				return show.Alarm((*pb.AlarmResponse)(response)), err
 			}),
 		requestCommand(a, "disarm", "Clear all alarms", request.AlarmDisarm,
-			func(ctx context.Context, c *clientv3.Client, r *pb.AlarmRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, r *pb.AlarmRequest) (show.Printable, error) {
 				all := &clientv3.AlarmMember{MemberID: r.GetMemberID(), Alarm: r.GetAlarm()}
 				response, err := c.AlarmDisarm(ctx, all)
 				return show.Alarm((*pb.AlarmResponse)(response)), err
@@ -130,7 +130,7 @@ func (a *app) moveLeader(cmd *cobra.Command, transferee uint64) error {
 
 func (a *app) downgradeCommand() *cobra.Command {
 	command := func(use, short, name string, parse func([]string) (*pb.DowngradeRequest, error)) *cobra.Command {
-		return requestCommand(a, use, short, parse, func(ctx context.Context, c *clientv3.Client, r *pb.DowngradeRequest) (show.Answer, error) {
+		return requestCommand(a, use, short, parse, func(ctx context.Context, c *clientv3.Client, r *pb.DowngradeRequest) (show.Printable, error) {
 			response, err := c.Downgrade(ctx, clientv3.DowngradeAction(r.GetAction()), r.GetVersion())
 			return show.Downgrade(name, (*pb.DowngradeResponse)(response)), err
 		})

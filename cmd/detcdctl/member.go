@@ -11,7 +11,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/node/shellword"
+	"github.com/detcd/detcd/internal/shellword"
 )
 
 func (a *app) memberCommand() *cobra.Command {
@@ -23,7 +23,7 @@ func (a *app) memberListCommand() *cobra.Command {
 	var f request.MemberList
 	var notes string
 	c := requestCommand(a, "list", "List the members", f.Request,
-		func(ctx context.Context, c *clientv3.Client, r *pb.MemberListRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, r *pb.MemberListRequest) (show.Printable, error) {
 			var options []clientv3.OpOption
 			if !r.GetLinearizable() {
 				options = append(options, clientv3.WithSerializable())
@@ -62,7 +62,7 @@ func (a *app) memberAddCommand() *cobra.Command {
 
 func (a *app) memberAdd(cmd *cobra.Command, name string, r *pb.MemberAddRequest, wait, promote bool) error {
 	var response *clientv3.MemberAddResponse
-	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (answer show.Answer, err error) {
+	err := a.call(cmd, func(ctx context.Context, c *clientv3.Client) (answer show.Printable, err error) {
 		add := c.MemberAdd
 		if r.GetIsLearner() {
 			add = c.MemberAddAsLearner
@@ -111,7 +111,7 @@ func envValue(value string) string {
 
 func (a *app) memberRemoveCommand() *cobra.Command {
 	return requestCommand(a, "remove <memberID>", "Remove a member", request.MemberRemove,
-		func(ctx context.Context, c *clientv3.Client, req *pb.MemberRemoveRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, req *pb.MemberRemoveRequest) (show.Printable, error) {
 			r, err := c.MemberRemove(ctx, req.GetID())
 			return show.MemberRemove(req.GetID(), (*pb.MemberRemoveResponse)(r)), err
 		})
@@ -119,7 +119,7 @@ func (a *app) memberRemoveCommand() *cobra.Command {
 
 func (a *app) memberPromoteCommand() *cobra.Command {
 	return requestCommand(a, "promote <memberID>", "Promote a learner to a voting member", request.MemberPromote,
-		func(ctx context.Context, c *clientv3.Client, req *pb.MemberPromoteRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, req *pb.MemberPromoteRequest) (show.Printable, error) {
 			r, err := c.MemberPromote(ctx, req.GetID())
 			return show.MemberPromote(req.GetID(), (*pb.MemberPromoteResponse)(r)), err
 		})
@@ -128,7 +128,7 @@ func (a *app) memberPromoteCommand() *cobra.Command {
 func (a *app) memberUpdateCommand() *cobra.Command {
 	var f request.MemberUpdate
 	c := requestCommand(a, "update <memberID> [options]", "Update a member's peer URLs", f.Request,
-		func(ctx context.Context, c *clientv3.Client, req *pb.MemberUpdateRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, req *pb.MemberUpdateRequest) (show.Printable, error) {
 			r, err := c.MemberUpdate(ctx, req.GetID(), req.GetPeerURLs())
 			return show.MemberUpdate(req.GetID(), (*pb.MemberUpdateResponse)(r)), err
 		})

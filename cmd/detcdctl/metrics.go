@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/common/model"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/netio/harmless"
+	"github.com/detcd/detcd/internal/redact"
 	"github.com/detcd/detcd/netio/verdict"
 	"github.com/detcd/detcd/node/inspectpb"
 )
@@ -168,5 +168,5 @@ func (m memberMetrics) redacted() string {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		all = append(all, m[name])
 	}
-	return harmless.Metrics(all)
+	return redact.Metrics(all)
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/statemachine/format"
 )
 

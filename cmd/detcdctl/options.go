@@ -82,13 +82,13 @@ func toOp(op *pb.RequestOp) clientv3.Op {
 	return clientv3.OpGet(string(r.GetKey()), getOptions(r)...)
 }
 
-func showGet(r *clientv3.GetResponse) show.Answer { return show.Get((*pb.RangeResponse)(r)) }
+func showGet(r *clientv3.GetResponse) show.Printable { return show.Get((*pb.RangeResponse)(r)) }
 
-func showKeepAlive(r *clientv3.LeaseKeepAliveResponse) show.Answer {
+func showKeepAlive(r *clientv3.LeaseKeepAliveResponse) show.Printable {
 	return show.LeaseKeepAlive(&pb.LeaseKeepAliveResponse{Header: r.ResponseHeader, ID: int64(r.ID), TTL: r.TTL})
 }
 
-func showWatch(r *clientv3.WatchResponse) show.Answer {
+func showWatch(r *clientv3.WatchResponse) show.Printable {
 	return show.Watch(&pb.WatchResponse{
 		Header: r.Header, Events: r.Events, CompactRevision: r.CompactRevision,
 		Canceled: r.Canceled, Created: r.Created, CancelReason: r.CancelReason,

@@ -29,7 +29,7 @@ func (a *app) startProgress(text func() string) *progress {
 			select {
 			case <-ticker.C:
 				shown = true
-				fmt.Fprintf(out, "\r\x1b[K%s (%s)", show.Harmless(text()),
+				fmt.Fprintf(out, "\r\x1b[K%s (%s)", show.EscapeLines(text()),
 					time.Since(start).Round(time.Second))
 			case <-p.quit:
 				if shown {

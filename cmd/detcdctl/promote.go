@@ -259,7 +259,7 @@ func (p *promotion) print(text string) {
 		out = p.app.stderr
 	}
 	if text != "" {
-		fmt.Fprintln(out, show.Harmless(text))
+		fmt.Fprintln(out, show.EscapeLines(text))
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestFollow_AnInterruptedPromotionExpires(t *testing.T) {

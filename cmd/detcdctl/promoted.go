@@ -40,7 +40,7 @@ func (s *shadow) checkFormerSource() error {
 		case err.denied && !s.advertises(member.endpoint):
 			live = append(live, member.endpoint) // this cluster has just accepted the user
 		case err.reason != connectionRefused:
-			fmt.Fprintln(source.app.stderr, show.Harmless(fmt.Sprintf(
+			fmt.Fprintln(source.app.stderr, show.EscapeLines(fmt.Sprintf(
 				"Warning: cannot verify that the source at %s is stopped: %v", member.endpoint, err)))
 		}
 	}

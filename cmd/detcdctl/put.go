@@ -26,7 +26,7 @@ func (a *app) putCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+			return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 				response, err := c.Put(ctx, string(r.GetKey()), string(r.GetValue()), putOptions(r)...)
 				return show.Put((*pb.PutResponse)(response)), err
 			})

@@ -18,7 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -76,7 +76,7 @@ func (a *app) report(cmd *cobra.Command, cluster bool, args []string) error {
 	if summary.Verdict.Urgent || a.terminal {
 		fmt.Fprintln(a.stderr, show.Plain(summary.Verdict.Text))
 	}
-	for _, line := range summary.Troubles(a.width) {
+	for _, line := range summary.ProblemLines(a.width) {
 		fmt.Fprintln(a.stderr, line.Text)
 	}
 	hasData := func(m show.ReportMember) bool { return len(m.Status) > 0 || m.Metrics != "" }

@@ -20,7 +20,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/inspect"
 )
 
 const restoreHelp = `Restore keys to their state at a revision or time. Deleted keys are recreated, changed keys
@@ -92,9 +92,9 @@ func (a *app) restoreCommand() *cobra.Command {
 type restorer struct {
 	restoreFlags
 	keys       keyScan
-	pattern    statemachine.Pattern // the zero value matches all keys
-	targetTime time.Time            // from --to-time; zero with --to-revision
-	plan       show.Restoration
+	pattern    inspect.Pattern // the zero value matches all keys
+	targetTime time.Time       // from --to-time; zero with --to-revision
+	plan       show.RestorePlan
 	// compared counts the keys that exist now or at the target; kept, those that --keep-new keeps.
 	compared, kept int
 	// liveLeases caches whether a lease exists. leasesListed is set if it has all leases.
@@ -104,7 +104,7 @@ type restorer struct {
 
 // newRestorer validates the arguments and flags.
 func (a *app) newRestorer(f restoreFlags, args []string) (r *restorer, err error) {
-	r = &restorer{restoreFlags: f, pattern: statemachine.NewPattern(f.match, false)}
+	r = &restorer{restoreFlags: f, pattern: inspect.NewPattern(f.match, false)}
 	if f.match != "" && len(args) == 0 {
 		if f.rangeFlags.FromKey {
 			return nil, badArgs("--from-key needs a key")

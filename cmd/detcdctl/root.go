@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/version"
 
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
 )
 
 // Command groups in the help.

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // story is a script of commands, testdata/NAME.txt, and a tape of what came of them, testdata/NAME.json.

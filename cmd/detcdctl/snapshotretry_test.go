@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 func TestSnapshotSave_StartsOverAtAnUnreadableValue(t *testing.T) {
@@ -23,7 +23,7 @@ func TestSnapshotSave_StartsOverAtAnUnreadableValue(t *testing.T) {
 	t.Parallel()
 	content := bytes.Repeat([]byte{7}, 512)
 	sum := sha256.Sum256(content)
-	unreadable := &statemachine.ValueError{Key: []byte("k"), Err: errors.New("bad sector")}
+	unreadable := &store.ValueError{Key: []byte("k"), Err: errors.New("bad sector")}
 	for name, c := range map[string]struct {
 		err                error
 		failures, attempts int32

@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/client/v3/snapshot"
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestSnapshotSave_NeedsACurrentMember(t *testing.T) {

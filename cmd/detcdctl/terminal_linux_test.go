@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // haveTerminals says that tests can make terminals.
@@ -136,13 +136,13 @@ func (a *app) live(t *testing.T, args []string, keys []keyPress) string {
 	}()
 	ended := make(chan int, 1)
 	go func() { ended <- a.run(args) }()
-	patience := time.After(suite.Timeout())
+	waitLimit := time.After(suite.Timeout())
 	for _, k := range keys {
 		for !strings.Contains(shown.String(), k.shows) {
 			select {
 			case code := <-ended:
 				t.Fatalf("exit %d: %s", code, shown.String())
-			case <-patience:
+			case <-waitLimit:
 				t.Fatalf("%q does not show: %q", k.shows, shown.String())
 			case <-time.After(time.Millisecond):
 			}
@@ -156,7 +156,7 @@ func (a *app) live(t *testing.T, args []string, keys []keyPress) string {
 		if code != exitSuccess {
 			t.Errorf("exit %d", code)
 		}
-	case <-patience:
+	case <-waitLimit:
 		t.Fatal("it does not end")
 	}
 	if !echoes(t, person) {
@@ -164,7 +164,7 @@ func (a *app) live(t *testing.T, args []string, keys []keyPress) string {
 	}
 	for !strings.HasSuffix(shown.String(), leaveScreen) {
 		select {
-		case <-patience:
+		case <-waitLimit:
 			t.Fatalf("it leaves %q", shown.String())
 		case <-time.After(time.Millisecond):
 		}

@@ -58,7 +58,7 @@ func (a *app) txn(cmd *cobra.Command, interactive bool) error {
 	for _, c := range r.GetCompare() {
 		compares = append(compares, clientv3.FromCompare(c))
 	}
-	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Answer, error) {
+	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 		response, err := c.Txn(ctx).If(compares...).Then(toOps(r.GetSuccess())...).Else(toOps(r.GetFailure())...).Commit()
 		return show.Txn((*pb.TxnResponse)(response)), err
 	})

@@ -97,8 +97,8 @@ func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer servers.close()
-	ask := func(patience time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ask := func(waitLimit time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 		defer cancel()
 		_, err := pb.NewKVClient(servers).Range(ctx, &pb.RangeRequest{})
 		return err

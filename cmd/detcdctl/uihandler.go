@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/netio/apijson"
-	"github.com/detcd/detcd/netio/door/web/inspectgw"
+	"github.com/detcd/detcd/netio/apiserver/apijson"
+	"github.com/detcd/detcd/netio/apiserver/web/inspectgw"
 	"github.com/detcd/detcd/netio/ui"
 	"github.com/detcd/detcd/node/inspectpb"
 )

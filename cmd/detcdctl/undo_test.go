@@ -12,12 +12,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // The tests in this file hold for any server with the etcd API: DETCD_CTL_SERVER=/path/to/etcd runs them against that one.
 
-// undoing is a test with a server, which it changes and winds back with the command line.
+// undoing is a test with a server, which it changes and restores with the command line.
 type undoing struct {
 	*testing.T
 	address string

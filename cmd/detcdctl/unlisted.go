@@ -1,6 +1,8 @@
 package main
 
-import "github.com/detcd/detcd/netio/verdict"
+import (
+	"github.com/detcd/detcd/netio/verdict"
+)
 
 // An unlistedProber queries endpoints in the background, so that a hung one delays no refresh.
 type unlistedProber struct {

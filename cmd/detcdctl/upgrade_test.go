@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestUpgrade_HoldsAndReleasesTheFormat(t *testing.T) {

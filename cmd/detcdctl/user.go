@@ -15,22 +15,22 @@ func (a *app) userCommand() *cobra.Command {
 	return parentCommand("user <subcommand>", "Manage users",
 		a.userAddCommand(), a.userGetCommand(), a.userPasswordCommand(),
 		requestCommand(a, "delete <user name>", "Delete a user", request.UserDelete,
-			func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserDeleteRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserDeleteRequest) (show.Printable, error) {
 				r, err := c.UserDelete(ctx, req.GetName())
 				return show.UserDelete(req.GetName(), (*pb.AuthUserDeleteResponse)(r)), err
 			}),
 		requestCommand(a, "list", "List all users", request.UserList,
-			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthUserListRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, _ *pb.AuthUserListRequest) (show.Printable, error) {
 				r, err := c.UserList(ctx)
 				return show.UserList((*pb.AuthUserListResponse)(r)), err
 			}),
 		requestCommand(a, "grant-role <user name> <role name>", "Grant a role to a user", request.UserGrantRole,
-			func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserGrantRoleRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserGrantRoleRequest) (show.Printable, error) {
 				r, err := c.UserGrantRole(ctx, req.GetUser(), req.GetRole())
 				return show.UserGrantRole(req.GetUser(), req.GetRole(), (*pb.AuthUserGrantRoleResponse)(r)), err
 			}),
 		requestCommand(a, "revoke-role <user name> <role name>", "Revoke a role from a user", request.UserRevokeRole,
-			func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserRevokeRoleRequest) (show.Answer, error) {
+			func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserRevokeRoleRequest) (show.Printable, error) {
 				r, err := c.UserRevokeRole(ctx, req.GetName(), req.GetRole())
 				return show.UserRevokeRole(req.GetName(), req.GetRole(), (*pb.AuthUserRevokeRoleResponse)(r)), err
 			}))
@@ -42,7 +42,7 @@ func (a *app) userAddCommand() *cobra.Command {
 		return f.Request(args, a.newPassword)
 	}
 	c := requestCommand(a, "add <user name or user:password> [options]", "Add a user", parse,
-		func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserAddRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserAddRequest) (show.Printable, error) {
 			options := (*clientv3.UserAddOptions)(req.GetOptions())
 			r, err := c.UserAddWithOptions(ctx, req.GetName(), req.GetPassword(), options)
 			return show.UserAdd(req.GetName(), (*pb.AuthUserAddResponse)(r)), err
@@ -57,7 +57,7 @@ func (a *app) userPasswordCommand() *cobra.Command {
 		return f.Request(args, a.newPassword)
 	}
 	c := requestCommand(a, "passwd <user name> [options]", "Change a user's password", parse,
-		func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserChangePasswordRequest) (show.Answer, error) {
+		func(ctx context.Context, c *clientv3.Client, req *pb.AuthUserChangePasswordRequest) (show.Printable, error) {
 			r, err := c.UserChangePassword(ctx, req.GetName(), req.GetPassword())
 			return show.UserChangePassword((*pb.AuthUserChangePasswordResponse)(r)), err
 		})

@@ -9,9 +9,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/build"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // terminalOutput returns what a person sees of a command.

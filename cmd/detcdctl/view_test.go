@@ -6,7 +6,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // A person is shown fields, and told when nothing is found. A script gets bytes, unless it asks.

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/cmd/internal/fetch"
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/bucket"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -121,7 +121,7 @@ func (s *bucketSource) catalogs(b retryingBucket, fromIndex uint64) ([]*archive.
 }
 
 func allCatalogs(b port.Bucket, fromIndex uint64) ([]*archive.Catalog, error) {
-	names, err := archive.Histories(b)
+	names, err := archive.ListSeries(b)
 	if err != nil {
 		return nil, err
 	}
@@ -166,8 +166,8 @@ func writtenBy(host string) string {
 // newestPoint returns the last point of any object in a backup series. A snapshot for etcdutl is
 // uploaded after the log that leads to it, so if it is the newest, that log is lost.
 func newestPoint(c *archive.Catalog) archive.Point {
-	if n := len(c.Etcds); n > 0 && c.Etcds[n-1].Index > c.End().Index {
-		return c.Etcds[n-1].Point
+	if n := len(c.EtcdSnapshots); n > 0 && c.EtcdSnapshots[n-1].Index > c.End().Index {
+		return c.EtcdSnapshots[n-1].Point
 	}
 	return c.End()
 }

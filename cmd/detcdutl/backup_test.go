@@ -18,14 +18,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 )
 
 func TestBackup_OfARealMember(t *testing.T) {
 	suite.Long(t, suite.RealTime)
-	bucket, dir, between := shippedStory(t)
+	bucket, dir, between := uploadedStory(t)
 	from, history := urlOf(bucket), listed(t, bucket)[0]
 	t.Run("list", func(t *testing.T) {
 		if s := history.Spans; len(s) != 1 || s[0].From.Revision != 2 || s[0].To.Revision != storyEnd ||
@@ -123,7 +124,7 @@ var sameState = regexp.MustCompile(`same state with: (.*)\n`)
 func restoresThree(t *testing.T, from string) {
 	peers := processtest.Addresses(t, 3)
 	cluster := fmt.Sprintf("m0=http://%s,m1=http://%s,m2=http://%s", peers[0], peers[1], peers[2])
-	var configs []server.Config
+	var configs []config.Member
 	same := ""
 	for i, peer := range peers {
 		c := configFor(vacant(t))
@@ -151,16 +152,17 @@ func restoresThree(t *testing.T, from string) {
 	}
 }
 
-// beginsHistories has a restored cluster, a forced one and a wiped one ship to the story's bucket.
+// beginsHistories has a restored cluster, a forced one and a wiped one upload to the story's
+// bucket.
 func beginsHistories(t *testing.T, bucket, dir string) {
 	before := listed(t, bucket)[0]
 	restored := vacant(t)
 	says(t, "restore --to-revision 4 --from", urlOf(bucket), "--data-dir", restored)
-	second := ship(t, configFor(restored), bucket, 2, 4)
+	second := runBackups(t, configFor(restored), bucket, 2, 4)
 	forced := configFor(dir)
 	forced.ForceNewCluster = true
-	third := ship(t, forced, bucket, 3, storyEnd)
-	wiped := ship(t, configFor(t.TempDir()), bucket, 4, 1)
+	third := runBackups(t, forced, bucket, 3, storyEnd)
+	wiped := runBackups(t, configFor(t.TempDir()), bucket, 4, 1)
 	after := listed(t, bucket)[0]
 	if !slices.Contains(after.Successors, third.History) ||
 		wiped.Origin.Kind != originUnrelated || third.Origin.Kind != originSameLog {
@@ -183,12 +185,13 @@ func beginsHistories(t *testing.T, bucket, dir string) {
 	hasK(t, made, 4, "4")
 }
 
-// A member loses entries from its log while it ships none. It names the command that shows the gap.
+// A member loses entries from its log while it uploads none. It names the command that shows the
+// gap.
 func TestBackup_AGapIsListed(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	bucket, config := t.TempDir(), configFor(t.TempDir())
 	config.SnapshotEntries, config.CatchUpEntries = 10, 1
-	ship(t, config, bucket, 1, 1)
+	runBackups(t, config, bucket, 1, 1)
 	const puts = 140 // a file of the log has 64 MiB, and one that is full is kept in any case
 	during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
 		first := filesOf(t, config.DataDir, "member/wal/*.seg")[0]
@@ -208,7 +211,7 @@ func TestBackup_AGapIsListed(t *testing.T) {
 	})
 	core, logs := observer.New(zap.WarnLevel)
 	config.Logger = zap.New(core)
-	l := ship(t, config, bucket, 1, 1+puts)
+	l := runBackups(t, config, bucket, 1, 1+puts)
 	if logs.FilterMessageSnippet("`detcdutl backup list`").Len() == 0 {
 		t.Errorf("the member has logged %v", logs.All())
 	}

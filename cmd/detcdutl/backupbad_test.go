@@ -11,7 +11,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // unrestored returns why a restore is refused, and checks that it leaves nothing.
@@ -134,7 +134,7 @@ func TestBackup_Encrypted(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	recipient, key := newKey(t)
 	_, wrong := newKey(t)
-	bucket, _, _ := shippedStory(t, recipient)
+	bucket, _, _ := uploadedStory(t, recipient)
 	mentions(t, says(t, "backup list", urlOf(bucket)), "to   revision 7 (")
 	for _, flags := range [][]string{nil, {wrong}} {
 		verified := refuses(t, "backup verify", append(flags, urlOf(bucket))...)

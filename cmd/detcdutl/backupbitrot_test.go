@@ -16,10 +16,10 @@ import (
 	"github.com/minio/minio-go/v7"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
-	"github.com/detcd/detcd/netio/processtest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 )
 
 // MinIO and Garage notice a flipped bit, and fail the download as if they were unavailable.
@@ -85,7 +85,7 @@ func fullBackupKeys(t *testing.T, s3 *buckettest.Server) (keys []string) {
 	page, err := s3.Client.ListObjectsV2(buckettest.Bucket, "", "", "", "", 0)
 	succeed(t, err)
 	for _, stored := range page.Contents {
-		if o, ok := archive.Parse(nameOfKey(stored.Key)); ok && o.Kind == archive.Base {
+		if o, ok := archive.Parse(nameOfKey(stored.Key)); ok && o.Kind == archive.FullBackup {
 			keys = append(keys, stored.Key)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 )
 
 // behindGateway uploads revisions 1 to 9, with full backups at 1 and 5. It passes the requests for
@@ -55,7 +55,7 @@ func TestBackup_RetriesAProxys404(t *testing.T) {
 func TestBackup_WorksAroundABodyThatBreaksOff(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	var requests atomic.Int32
-	from := behindGateway(t, archive.Base, 5,
+	from := behindGateway(t, archive.FullBackup, 5,
 		func(w http.ResponseWriter, r *http.Request, s3 http.Handler) {
 			requests.Add(1)
 			whole := httptest.NewRecorder()

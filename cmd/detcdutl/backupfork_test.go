@@ -15,7 +15,7 @@ func TestVerify_TheAdviceAtAForkWorks(t *testing.T) {
 		member := startedWith(t, config)
 		put, err := clientOf(t, member.ClientAddr().String(), "").Put(t.Context(), "k", value)
 		succeed(t, err)
-		awaitShipped(t, bucket, put.Header.Revision)
+		awaitUploaded(t, bucket, put.Header.Revision)
 		spans := listed(t, bucket)[0].Spans
 		soonSo(t, "it is noted", func() bool { return hasNoted(t, member, spans[0].To.Entry) })
 		succeed(t, member.Close(t.Context()))

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 )
 
 // backupListCommand lists the restorable intervals, from object names alone.
@@ -41,7 +41,7 @@ Output formats: simple, json.`,
 				}
 				related := newLineage(all)
 				for _, c := range catalogs {
-					l := listingOf(c, c.Spans())
+					l := listingOf(c, c.Intervals())
 					l.Origin = related.origins[c.History]
 					for _, successor := range related.successors(c.History) {
 						l.Successors = append(l.Successors, successor.History)
@@ -52,7 +52,7 @@ Output formats: simple, json.`,
 				if len(catalogs) == 0 {
 					fmt.Fprintf(&text, "%v.\n", errNoBackups(b))
 				}
-				return p.print(show.Told(text.String(), map[string]any{"histories": histories}))
+				return p.print(show.Custom(text.String(), map[string]any{"histories": histories}))
 			})
 		},
 	}
@@ -116,8 +116,8 @@ type listedFile struct {
 }
 
 // listingOf describes a backup series with the given restorable intervals.
-func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
-	objects := slices.Concat(c.Bases, c.Logs, c.Etcds)
+func listingOf(c *archive.Catalog, spans []archive.RestorableInterval) seriesListing {
+	objects := slices.Concat(c.FullBackups, c.Logs, c.EtcdSnapshots)
 	l := seriesListing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
 		Spans: []listedSpan{}, Gaps: []interval{}, EtcdFiles: []listedFile{},
 		Writer: c.Head().Writer}
@@ -126,10 +126,10 @@ func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
 		if i > 0 {
 			l.Gaps = append(l.Gaps, interval{pointOf(end), pointOf(s.From)})
 		}
-		l.Spans = append(l.Spans, listedSpan{interval{pointOf(s.From), pointOf(s.To)}, len(s.Bases)})
+		l.Spans = append(l.Spans, listedSpan{interval{pointOf(s.From), pointOf(s.To)}, len(s.FullBackups)})
 		end = s.To
 	}
-	for _, o := range c.Etcds {
+	for _, o := range c.EtcdSnapshots {
 		l.EtcdFiles = append(l.EtcdFiles, listedFile{o.Name(), pointOf(o.Point), o.Stored})
 	}
 	later := slices.DeleteFunc(objects, func(o archive.Object) bool { return o.Index <= end.Index })
@@ -142,7 +142,7 @@ func listingOf(c *archive.Catalog, spans []archive.Span) seriesListing {
 // missingAfter names the missing data after end, as precisely as it is known.
 func missingAfter(c *archive.Catalog, end archive.Point) string {
 	if end.Index == 0 {
-		return fmt.Sprintf("a base in %s/%s/", c.History, archive.Base)
+		return fmt.Sprintf("a base in %s/%s/", c.History, archive.FullBackup)
 	}
 	last := cmp.Or(c.MissingAfter(end.Index), newestPoint(c).Index)
 	return fmt.Sprintf("entries %d to %d in %s/%s/", end.Index+1, last, c.History, archive.Log)

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -62,7 +62,7 @@ func (o *seriesOrigin) String() string {
 
 // uploadsOf returns the full backups and log segments of a series, in the order of their entries.
 func uploadsOf(c *archive.Catalog) []archive.Object {
-	objects := slices.Concat(c.Bases, c.Logs)
+	objects := slices.Concat(c.FullBackups, c.Logs)
 	slices.SortStableFunc(objects, func(a, b archive.Object) int {
 		return cmp.Compare(a.Index, b.Index)
 	})
@@ -162,7 +162,7 @@ func relatedSeries(b retryingBucket, series *archive.Catalog) []*archive.Catalog
 // outlineAll lists all full backups of each series, but only the log after the last. That skips
 // most of a bucket. The log of known is not listed again.
 func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, err error) {
-	names, err := archive.Histories(b)
+	names, err := archive.ListSeries(b)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, e
 			c, err = archive.ListFrom(b, name, math.MaxUint64)
 		}
 		if err == nil {
-			c.Bases, err = archive.ListObjects(b, name, archive.Base, 0,
+			c.FullBackups, err = archive.ListObjects(b, name, archive.FullBackup, 0,
 				func(archive.Object) bool { return true })
 		}
 		if err != nil {
@@ -186,7 +186,7 @@ func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, e
 // highestRevision returns the highest revision of any object.
 func (l *lineage) highestRevision() (highest int64) {
 	for _, c := range l.all {
-		for _, o := range slices.Concat(c.Bases, c.Logs, c.Etcds) {
+		for _, o := range slices.Concat(c.FullBackups, c.Logs, c.EtcdSnapshots) {
 			highest = max(highest, o.Revision)
 		}
 	}

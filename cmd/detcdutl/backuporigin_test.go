@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 )
 
 // seriesOf parses "NAME ENTRY/REVISION/SECOND …": a full backup, and then log segments.
 func seriesOf(t *testing.T, text string) *archive.Catalog {
 	fields := strings.Fields(text)
 	c := &archive.Catalog{History: fields[0]}
-	kind := archive.Base
+	kind := archive.FullBackup
 	for _, field := range fields[1:] {
 		o := archive.Object{History: c.History, Kind: kind}
 		_, err := fmt.Sscanf(field, "%d/%d/%d", &o.Index, &o.Revision, &o.UnixMs)

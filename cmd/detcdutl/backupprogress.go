@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/cmd/internal/fetch"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 )
@@ -28,12 +28,12 @@ type progressBucket struct {
 
 // withProgress returns a backup series that prefetches and prints its progress, until stop is
 // called.
-func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.Shipped, stop func()) {
+func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.BucketReader, stop func()) {
 	prefetcher := fetch.NewPrefetcher(b, c)
 	p := &progressBucket{Bucket: prefetcher, out: b.stderr}
-	return &offline.Shipped{Bucket: p, Direct: b.raw, Catalog: c, Progress: p.startObject,
+	return &offline.BucketReader{Bucket: p, Direct: b.raw, Catalog: c, Progress: p.startObject,
 		Branch: b.branch,
-		Passed: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
+		OnSkip: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
 }
 
 // reportSkipped names an object that a restore does without.
@@ -78,7 +78,7 @@ func (w *syncWriter) mute() {
 func (p *progressBucket) startObject(o archive.Object) {
 	p.current = o
 	p.objects++
-	if o.Kind == archive.Base {
+	if o.Kind == archive.FullBackup {
 		p.report()
 	}
 }

@@ -11,15 +11,15 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
 )
 
 // bucketRestore holds the flags of a restore from a bucket.
 type bucketRestore struct {
 	bucketSource
-	restoration atrest.Restoration
+	restoration offlinedir.RestoreOptions
 	revisions   *revisionFlags
 	toIndex     uint64
 	// related is set once a series is chosen.
@@ -44,12 +44,12 @@ func (r *bucketRestore) flags() *pflag.FlagSet {
 
 // parseFlags reads the flags that both kinds of --from share. It returns the target, which is zero
 // for the latest state.
-func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts atrest.WindingBack,
-	toTime string, stderr io.Writer) (target offline.Moment, err error) {
+func (r *bucketRestore) parseFlags(f *pflag.FlagSet, opts offlinedir.PointInTimeOptions,
+	toTime string, stderr io.Writer) (target offline.RecoveryTarget, err error) {
 	if dirFlags := changedFlags(f, "from-wal-dir", "compare-with", "drop-lost-keys"); len(dirFlags) > 0 {
 		return target, fmt.Errorf("--%s is for a data directory, and --from is a URL", dirFlags[0])
 	}
-	target = offline.Moment{Revision: opts.To.Revision, Index: r.toIndex}
+	target = offline.RecoveryTarget{Revision: opts.To.Revision, Index: r.toIndex}
 	if f.Changed("to-time") {
 		target.Time, err = parseTime(toTime, stderr)
 		if err != nil {
@@ -86,7 +86,7 @@ func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 
 // run creates one member's data directory, and prints the flags that give the others the same
 // state.
-func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stderr io.Writer) error {
+func (r *bucketRestore) run(url string, target offline.RecoveryTarget, p *printer, stderr io.Writer) error {
 	fromIndex := cmp.Or(target.Index, math.MaxUint64)
 	if target.Revision != 0 || !target.Time.IsZero() {
 		fromIndex = fromOldestBackup // only the whole log shows whether a leader's clock or revision went back
@@ -113,7 +113,7 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 		}
 		r.restoration.RevisionBump = r.revisions.bump
 		r.restoration.StartRevision = r.revisions.start
-		if target == (offline.Moment{}) && r.branch == "" {
+		if target == (offline.RecoveryTarget{}) && r.branch == "" {
 			target.Index = newestPoint(series).Index
 		}
 		if target.Index != 0 || target.Revision != 0 {
@@ -128,7 +128,7 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 			return err
 		}
 		full, listErr := archive.ListFrom(b, series.History, fromOldestBackup)
-		if listErr != nil || len(full.Bases) <= len(series.Bases) {
+		if listErr != nil || len(full.FullBackups) <= len(series.FullBackups) {
 			return errors.Join(err, listErr)
 		}
 		return r.restoreFromOlder(b, full, target, p, err)
@@ -138,7 +138,7 @@ func (r *bucketRestore) run(url string, target offline.Moment, p *printer, stder
 // restoreFromOlder repeats a failed restore with all full backups of its series. It skips the
 // objects that were unreadable, as each has already cost the whole --retry-timeout.
 func (r *bucketRestore) restoreFromOlder(b retryingBucket, series *archive.Catalog,
-	target offline.Moment, p *printer, failure error) error {
+	target offline.RecoveryTarget, p *printer, failure error) error {
 	var skipped []*offline.ObjectError
 	if unreachable, ok := errors.AsType[*offline.UnreachableError](failure); ok {
 		for _, bad := range unreachable.Bad {
@@ -161,10 +161,10 @@ func (r *bucketRestore) restoreFromOlder(b retryingBucket, series *archive.Catal
 // fromOldestBackup makes archive.ListFrom start with the oldest full backup.
 const fromOldestBackup = 1
 
-func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, target offline.Moment,
+func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, target offline.RecoveryTarget,
 	p *printer) error {
-	shipped, stop := withProgress(b, series)
-	result, reached, err := atrest.RestoreShipped(r.restoration, shipped, target)
+	uploaded, stop := withProgress(b, series)
+	result, reached, err := offlinedir.RestoreContinuous(r.restoration, uploaded, target)
 	stop()
 	if err != nil {
 		return err

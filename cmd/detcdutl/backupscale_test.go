@@ -18,12 +18,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // trickle is a generated history with one put in each log object. Each value of k is its revision.
@@ -42,13 +43,13 @@ func (h trickle) upload(t testing.TB, url string) {
 	defer b.Close()
 	m := statemachine.New()
 	o := archive.Object{History: h.history}
-	apply := func(e *statemachine.Envelope) *raftpb.Entry {
+	apply := func(e *logentry.Proposal) *raftpb.Entry {
 		o.Index++
 		o.UnixMs += h.interval.Milliseconds()
-		e.Origin = statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: o.Index}
+		e.Origin = logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: o.Index}
 		e.UnixMs = o.UnixMs
 		data := e.Encode(format.Newest)
-		decoded, err := new(statemachine.Scratch).Decode(data, format.Newest)
+		decoded, err := new(logentry.Scratch).Decode(data, format.Newest)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,18 +64,18 @@ func (h trickle) upload(t testing.TB, url string) {
 			t.Fatal(err)
 		}
 	}
-	apply(&statemachine.Envelope{Raise: format.Newest})
-	apply(&statemachine.Envelope{Note: &statemachine.ShipNote{History: h.history}})
+	apply(&logentry.Proposal{Raise: format.Newest})
+	apply(&logentry.Proposal{Note: &logentry.BackupNote{History: h.history}})
 	for revision := int64(1); revision < h.lastRevision; revision++ {
 		if revision == 1 || revision == h.secondBase {
-			put(archive.Base, func(w io.Writer) error {
+			put(archive.FullBackup, func(w io.Writer) error {
 				state := m.Publish().Snapshot()
 				defer state.Close()
 				_, err := io.Copy(w, state)
 				return err
 			})
 		}
-		entry := apply(&statemachine.Envelope{Requests: []*pb.InternalRaftRequest{
+		entry := apply(&logentry.Proposal{Requests: []*pb.InternalRaftRequest{
 			{Put: &pb.PutRequest{Key: []byte("k"), Value: fmt.Append(nil, revision+1)}}}})
 		put(archive.Log, func(w io.Writer) error {
 			log := archive.NewLogWriter(w, o)
@@ -274,12 +275,12 @@ func TestBackup_VerifyWarnsOfAnOverdueFullBackup(t *testing.T) {
 
 func TestBackup_VerifysAdviceRepairsTheLog(t *testing.T) {
 	suite.Long(t, suite.RealTime)
-	whole, dir, _ := shippedStory(t)
+	whole, dir, _ := uploadedStory(t)
 	const pattern = "*/log/*-r5-*"
 	damaged, _ := spoiled(t, whole, pattern, func([]byte) []byte { return nil })
 	mentions(t, refuses(t, "backup verify", urlOf(damaged)), "restart the leader")
 	succeed(t, os.Remove(filesOf(t, damaged, pattern)[0]))
-	ship(t, configFor(dir), damaged, 1, storyEnd)
+	runBackups(t, configFor(dir), damaged, 1, storyEnd)
 	says(t, "backup verify", urlOf(damaged))
 	made := vacant(t)
 	says(t, "restore --from", urlOf(damaged), "--data-dir", made)

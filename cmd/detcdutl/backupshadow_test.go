@@ -12,9 +12,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -33,16 +33,16 @@ func succeed(t *testing.T, errs ...error) {
 }
 
 // sourceAndShadow starts a source, and returns its client and what a shadow of it is started with.
-func sourceAndShadow(t *testing.T, bucket string) (*clientv3.Client, server.Config) {
+func sourceAndShadow(t *testing.T, bucket string) (*clientv3.Client, config.Member) {
 	at := startedWith(t, configFor(t.TempDir())).ClientAddr().String()
 	c := configFor(t.TempDir())
 	c.InitialClusterToken, c.Follow, c.BackupTo = "shadow", []string{"http://" + at}, urlOf(bucket)
 	return clientOf(t, at, ""), c
 }
 
-func awaitShipped(t *testing.T, bucket string, revision int64) {
+func awaitUploaded(t *testing.T, bucket string, revision int64) {
 	t.Helper()
-	soonSo(t, "all is shipped", func() bool {
+	soonSo(t, "all is uploaded", func() bool {
 		all := listed(t, bucket)
 		if len(all) == 0 {
 			return false
@@ -58,11 +58,11 @@ func TestBackup_RefusesARevisionThatAPromotionHasSkipped(t *testing.T) {
 	source, config := sourceAndShadow(t, bucket)
 	succeed(t, errorOf(source.Put(ctx, "k", "2")))
 	shadow := clientOf(t, startedWith(t, config).ClientAddr().String(), "")
-	awaitShipped(t, bucket, 2)
+	awaitUploaded(t, bucket, 2)
 	succeed(t, errorOf(inspectpb.NewShadowClient(shadow.ActiveConnection()).Command(ctx,
 		&inspectpb.ShadowCommand{Action: inspectpb.ShadowCommand_FORCE, BumpRevision: 1000})),
 		errorOf(shadow.Put(ctx, "k", "1003")))
-	awaitShipped(t, bucket, 1003)
+	awaitUploaded(t, bucket, 1003)
 	says(t, "backup verify", urlOf(bucket))
 	mentions(t, unrestored(t, bucket, "--to-revision", "5"), "use --to-revision 2 or 1002")
 	for _, revision := range []int64{2, 1002} {
@@ -81,9 +81,9 @@ func TestBackup_RestoresNoHalfCopy(t *testing.T) {
 		errorOf(source.Put(ctx, "k", "4")), errorOf(source.Compact(ctx, 4)))
 	alone := config
 	alone.Follow = nil
-	ship(t, alone, bucket, 1, 1)
+	runBackups(t, alone, bucket, 1, 1)
 	startedWith(t, config)
-	awaitShipped(t, bucket, 4)
+	awaitUploaded(t, bucket, 4)
 	mentions(t, unrestored(t, bucket, "--to-revision", "3"), "had not finished copying")
 }
 
@@ -92,7 +92,7 @@ func TestBackup_AShadowsFileGivesEachLeaseATime(t *testing.T) {
 	bucket, ctx := t.TempDir(), t.Context()
 	source, config := sourceAndShadow(t, bucket)
 	shadow := clientOf(t, startedWith(t, config).ClientAddr().String(), "")
-	awaitShipped(t, bucket, 1)
+	awaitUploaded(t, bucket, 1)
 	lease, err := source.Grant(ctx, 3600)
 	succeed(t, err)
 	succeed(t, errorOf(source.Put(ctx, "k", "", clientv3.WithLease(lease.ID))))

@@ -17,7 +17,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -66,7 +67,7 @@ func mentions(t *testing.T, text string, parts ...string) {
 }
 
 // startedWith starts a member, which is stopped with the test at the latest.
-func startedWith(t *testing.T, c server.Config) *server.Server {
+func startedWith(t *testing.T, c config.Member) *server.Server {
 	t.Helper()
 	s, err := server.Start(c)
 	if err != nil {
@@ -76,9 +77,9 @@ func startedWith(t *testing.T, c server.Config) *server.Server {
 	return s
 }
 
-// ship runs a member until a bucket has so many histories, and the last leads to a revision and has
-// its file for etcdutl. A new leader ships at once, so no test waits for the interval.
-func ship(t *testing.T, c server.Config, bucket string, histories int, revision int64) seriesListing {
+// runBackups runs a member until a bucket has so many histories, and the last leads to a revision and has
+// its file for etcdutl. A new leader uploads at once, so no test waits for the interval.
+func runBackups(t *testing.T, c config.Member, bucket string, histories int, revision int64) seriesListing {
 	t.Helper()
 	c.BackupTo = urlOf(bucket)
 	s := startedWith(t, c)
@@ -92,7 +93,7 @@ func ship(t *testing.T, c server.Config, bucket string, histories int, revision 
 			}
 		}
 		if time.Now().After(end) {
-			t.Fatalf("revision %d is not shipped as history number %d: %+v", revision, histories, all)
+			t.Fatalf("revision %d is not uploaded as history number %d: %+v", revision, histories, all)
 		}
 	}
 	if err := s.Close(context.Background()); err != nil {
@@ -101,7 +102,7 @@ func ship(t *testing.T, c server.Config, bucket string, histories int, revision 
 	return listed(t, bucket)[histories-1]
 }
 
-// hasNoted says whether a member's log tells that an entry is shipped. If it is stopped before
+// hasNoted says whether a member's log tells that an entry is uploaded. If it is stopped before
 // that, its next start uploads a base.
 func hasNoted(t *testing.T, s *server.Server, entry uint64) bool {
 	t.Helper()
@@ -122,22 +123,22 @@ func hasNoted(t *testing.T, s *server.Server, entry uint64) bool {
 // storyLease is the lease of the story, and storyEnd its last revision.
 const storyLease, storyEnd = "leased", 7
 
-// shippedStory has a member ship this, with each line in an object of its own. It returns the
+// uploadedStory has a member upload this, with each line in an object of its own. It returns the
 // bucket, the member's data directory, and a time between revisions 3 and 4.
 //
 //	k=2 (the base; each value of k is its revision)
 //	k=3, k=4, a large value
 //	a key with a lease, users, authentication, k=7
-func shippedStory(t *testing.T, recipients ...string) (bucket, dir string, between time.Time) {
+func uploadedStory(t *testing.T, recipients ...string) (bucket, dir string, between time.Time) {
 	t.Helper()
 	bucket, dir = t.TempDir(), t.TempDir()
 	config := configFor(dir)
 	config.BcryptCost = 4
 	chapter := func(revision int64, write func(context.Context, *clientv3.Client) error) {
 		during(t, startedWith(t, config), write)
-		shipping := config
-		shipping.BackupRecipients = recipients
-		ship(t, shipping, bucket, 1, revision)
+		withBackups := config
+		withBackups.BackupRecipients = recipients
+		runBackups(t, withBackups, bucket, 1, revision)
 	}
 	chapter(2, func(ctx context.Context, c *clientv3.Client) error {
 		return errorOf(c.Put(ctx, "k", "2"))

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -34,7 +34,7 @@ Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			// Reject an unsupported output format before the work, which may take hours.
-			if err := (&printer{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
+			if err := (&printer{io.Discard, p.format}).print(show.Custom("", nil)); err != nil {
 				return err
 			}
 			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
@@ -43,8 +43,8 @@ Output formats: simple, json.`,
 				}
 				var results []verifyResult
 				for _, series := range catalogs {
-					shipped, stop := withProgress(b, series)
-					replayed, err := atrest.VerifyShipped(shipped)
+					uploaded, stop := withProgress(b, series)
+					replayed, err := offlinedir.VerifyContinuous(uploaded)
 					stop()
 					warnIfOverdue(b.stderr, series)
 					results = append(results, newVerifyResult(series, replayed, err))
@@ -62,10 +62,10 @@ Output formats: simple, json.`,
 // warnIfOverdue warns if the log has continued for hours after the daily full backup was due.
 func warnIfOverdue(stderr io.Writer, c *archive.Catalog) {
 	const interval, grace = 24 * time.Hour, 2 * time.Hour
-	if len(c.Bases) == 0 {
+	if len(c.FullBackups) == 0 {
 		return
 	}
-	base := c.Bases[len(c.Bases)-1]
+	base := c.FullBackups[len(c.FullBackups)-1]
 	segments := c.Chain(base.Index)
 	due := slices.IndexFunc(segments, func(o archive.Object) bool {
 		return o.Time().Sub(base.Time()) > interval
@@ -99,7 +99,7 @@ type badObject struct {
 }
 
 func newVerifyResult(c *archive.Catalog, replayed offline.Replayed, readErr error) verifyResult {
-	v := verifyResult{seriesListing: listingOf(cmp.Or(replayed.Catalog, c), replayed.Spans),
+	v := verifyResult{seriesListing: listingOf(cmp.Or(replayed.Catalog, c), replayed.Intervals),
 		Hashes: replayed.Hashes, Bad: []badObject{}}
 	for _, bad := range replayed.Bad {
 		v.Bad = append(v.Bad, badObject{bad.Object.Name(), bad.Err.Error()})
@@ -146,7 +146,7 @@ func printVerifyResults(p *printer, b retryingBucket, results []verifyResult,
 			max(time.Since(newest), 0).Round(time.Second))
 		text.WriteString("All objects are in order.\n")
 	}
-	err := p.print(show.Told(text.String(),
+	err := p.print(show.Custom(text.String(),
 		map[string]any{"ok": len(problems) == 0, "histories": results}))
 	if err == nil && len(problems) > 0 {
 		err = fmt.Errorf("the backups in %s failed verification:\n%s",

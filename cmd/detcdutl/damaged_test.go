@@ -14,12 +14,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -92,7 +93,7 @@ func TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest(t *testing.T) {
 		}
 		return err
 	})
-	started := func(c server.Config) error {
+	started := func(c config.Member) error {
 		s, err := server.Start(c)
 		if err == nil {
 			_ = s.Close(context.Background())
@@ -275,7 +276,7 @@ func TestLogEndsEarly_WhatFollowsTheLastRevisionIsSaved(t *testing.T) {
 		_ = s.Close(context.Background())
 		t.Fatal("a member starts that has forgotten what it acknowledged")
 	}
-	saved, err := atrest.ReadDataDir(follow(t, err.Error()), "", true)
+	saved, err := offlinedir.ReadDataDir(follow(t, err.Error()), "", true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -304,9 +305,9 @@ func TestFoundCorrupt_NoCommandTakesItForSound(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		start := boot.Start{Machine: disk.System, Dir: d.Dir}
-		why := fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers)
-		if err := errors.Join(start.NoteCorrupt(port.MemberID(member), why), d.Close()); err != nil {
+		start := boot.Start{FileSystem: disk.System, Dir: d.Dir}
+		why := fmt.Errorf("%w: at entry 5 it differs", integrity.ErrDiffers)
+		if err := errors.Join(start.WriteCorruptMarker(port.MemberID(member), why), d.Close()); err != nil {
 			t.Fatal(err)
 		}
 		return dir

@@ -14,8 +14,8 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/offline"
 )
@@ -79,7 +79,7 @@ type drillResult struct {
 }
 
 func (d *drill) run(url string, p *printer, stderr io.Writer) error {
-	if err := (&printer{io.Discard, p.format}).print(show.Told("", nil)); err != nil {
+	if err := (&printer{io.Discard, p.format}).print(show.Custom("", nil)); err != nil {
 		return err
 	}
 	// The file comes first, so that the alert fires even if every drill is killed.
@@ -102,7 +102,7 @@ func (d *drill) run(url string, p *printer, stderr io.Writer) error {
 		text += fmt.Sprintf("Restored %v.\nKeys, leases, users and roles match the cluster.\n", point)
 		err = d.writeMetric(time.Now().Unix())
 	}
-	return errors.Join(err, p.print(show.Told(text, result)))
+	return errors.Join(err, p.print(show.Custom(text, result)))
 }
 
 func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.Point, _ error) {
@@ -116,9 +116,9 @@ func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.
 	}
 	defer closeBucket()
 	var waited time.Duration // excludes listings and replays, which may take hours
-	return atrest.RunDrill(&offline.Drill{
+	return offlinedir.RunDrill(&offline.Drill{
 		Bucket: b,
-		Open:   func(c *archive.Catalog) (*offline.Shipped, func()) { return withProgress(b, c) },
+		Open:   func(c *archive.Catalog) (*offline.BucketReader, func()) { return withProgress(b, c) },
 		Sample: func() (*inspectpb.BackupState, error) {
 			state, err := d.cluster.backupState(d.wait, b.stderr.reportRetry)
 			if err == nil && d.source.series != "" && d.source.series != state.GetSeries() {

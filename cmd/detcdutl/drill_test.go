@@ -12,8 +12,8 @@ import (
 	"filippo.io/age"
 	"google.golang.org/grpc"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -37,7 +37,7 @@ func TestDrill_WithAuthTLSAndEncryption(t *testing.T) {
 	}
 	recipient, key := newKey()
 	_, wrongKey := newKey()
-	bucket, dir, _ := shippedStory(t, recipient)
+	bucket, dir, _ := uploadedStory(t, recipient)
 	ca := tlstest.NewAuthority(t, "ca")
 	pair := ca.Issue("member", nil)
 	config := configFor(dir)
@@ -120,7 +120,7 @@ func TestDrill_OfAShadow(t *testing.T) {
 	source, config := sourceAndShadow(t, bucket)
 	succeed(t, errorOf(source.Put(ctx, "k", "2")))
 	at := startedWith(t, config).ClientAddr().String()
-	awaitShipped(t, bucket, 2)
+	awaitUploaded(t, bucket, 2)
 	succeed(t, errorOf(source.Grant(ctx, 3600)), errorOf(source.Put(ctx, "k", large("3"))),
 		errorOf(source.Compact(ctx, 3)), errorOf(clientOf(t, at, "").Get(ctx, "k")))
 	mentions(t, says(t, "backup verify --endpoints", at, bucket), drillPassed, "revision 3 (")

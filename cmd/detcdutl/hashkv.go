@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -56,21 +56,21 @@ stderr. The hash covers them as originally written, so it still matches the othe
 // readState reads a snapshot file or a data directory, and writes any problems to warnings.
 func readState(path, walDir string, dropLost bool, warnings io.Writer) (*statemachine.View, error) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		return atrest.ReadBackup(path)
+		return offlinedir.ReadBackup(path)
 	}
-	data, err := atrest.ReadDataDir(path, walDir, true)
+	data, err := offlinedir.ReadDataDir(path, walDir, true)
 	if err != nil {
 		return nil, err
 	}
 	defer data.Close() // the hash needs no values
-	if data.Early != nil {
-		fmt.Fprintln(warnings, data.Early)
+	if data.ShortWAL != nil {
+		fmt.Fprintln(warnings, data.ShortWAL)
 	}
 	if data.Corrupt != nil {
 		fmt.Fprintln(warnings, data.Corrupt)
 	}
 	if dropLost {
-		if err := data.Whole(true); err != nil {
+		if err := data.CheckComplete(true); err != nil {
 			return nil, err
 		}
 		printDropped(warnings, &data.Dropped)

@@ -10,20 +10,21 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/internal/shellword"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/netio/etcddir"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/shellword"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // importCommand converts an etcd data directory for detcd.
 func importCommand(out io.Writer) *cobra.Command {
 	var from, fromWAL, peerURLs string
 	var others []string
-	var opts atrest.Restoration
+	var opts offlinedir.RestoreOptions
 	c := &cobra.Command{
 		Use:   "import --from ETCDDIR --data-dir DIR",
 		Short: "Import an etcd data directory",
@@ -61,14 +62,14 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 					return fmt.Errorf("%s: %w", from, err)
 				}
 			}
-			var members []statemachine.MemberInfo // of etcd's cluster
-			opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+			var members []logentry.MemberInfo // of etcd's cluster
+			opts.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 				return dir.State(func(imported *statemachine.Imported) error {
 					members = slices.Clone(imported.Members)
 					return b.Change(imported)
 				}, b.TokenKey)
 			}
-			result, err := atrest.RestoreBackup(opts)
+			result, err := offlinedir.RestoreBackup(opts)
 			if err != nil {
 				return err
 			}
@@ -98,8 +99,8 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 	return c
 }
 
-func warnIfFrozen(stderr io.Writer, result atrest.Restored) {
-	if result.Frozen {
+func warnIfFrozen(stderr io.Writer, result offlinedir.RestoreResult) {
+	if result.CorruptAlarm {
 		fmt.Fprintf(stderr, "Warning: %s.\n", boot.FrozenWarning)
 	}
 }
@@ -111,7 +112,7 @@ func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 	if err != nil {
 		return fmt.Errorf("--initial-cluster is required, as etcd's membership is unknown: %w", err)
 	}
-	isOther := func(p node.Peer) bool { return uint64(p.ID) != dir.Self.ID }
+	isOther := func(p core.Peer) bool { return uint64(p.ID) != dir.Self.ID }
 	if !slices.ContainsFunc(members, isOther) {
 		return nil
 	}
@@ -124,7 +125,7 @@ func requireSingleMember(dir *etcddir.Dir, singleMemberCluster string) error {
 }
 
 // compareEtcd returns an error if another member's directory has later entries.
-func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []offline.Versus, err error) {
+func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []offline.Comparison, err error) {
 	for _, path := range others {
 		other, err := etcddir.Open(path, "")
 		if err != nil {
@@ -133,16 +134,16 @@ func compareEtcd(dir *etcddir.Dir, from string, others []string) (compared []off
 		if err := other.Close(); err != nil {
 			return nil, err
 		}
-		if err := offline.RefuseEarlier(from, dir.End, path, other.End); err != nil {
+		if err := offline.CheckLatestWAL(from, dir.End, path, other.End); err != nil {
 			return nil, err
 		}
-		compared = append(compared, offline.Versus{Path: path, End: other.End, Member: other.Self.ID})
+		compared = append(compared, offline.Comparison{Path: path, End: other.End, Member: other.Self.ID})
 	}
 	return compared, nil
 }
 
 // printCompared prints the directories that were compared, and the members that were not.
-func printCompared(out io.Writer, compared []offline.Versus, uncompared string) {
+func printCompared(out io.Writer, compared []offline.Comparison, uncompared string) {
 	for _, v := range compared {
 		fmt.Fprintf(out, "%s.\n", v)
 	}
@@ -169,7 +170,7 @@ The result is a single-member cluster. Export on one machine only, and add the o
 empty directories. See docs/migration.md#roll-back-by-export.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			data, err := atrest.ReadToExport(dataDir, walDir, destDir, dropLost, others...)
+			data, err := offlinedir.ReadToExport(dataDir, walDir, destDir, dropLost, others...)
 			if err != nil {
 				return err
 			}
@@ -177,7 +178,7 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			self := data.Identity.Member
 			_, term := data.State.Applied()
 			term += data.State.Following().TermOffset
-			state, err := data.Alone(self)
+			state, err := data.ToSingleMember(self)
 			if err != nil {
 				return err
 			}
@@ -186,8 +187,8 @@ empty directories. See docs/migration.md#roll-back-by-export.`,
 			}
 			printCompared(out, data.Compared, offline.Uncompared(data.Members, self, data.Compared))
 			printDropped(out, &data.Dropped)
-			if data.Early != nil {
-				fmt.Fprintf(out, "%s.\n", data.Early)
+			if data.ShortWAL != nil {
+				fmt.Fprintf(out, "%s.\n", data.ShortWAL)
 			}
 			fmt.Fprintf(out, "%s holds the data of member %x, up to entry %d of term %d: revision %d. Start etcd with --name=%s and --data-dir=%s. It is a single-member cluster.\n",
 				destDir, self, data.Index, data.Term, state.Revision(),

@@ -20,13 +20,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // noise is a value that does not compress, and is the same for the same name.
@@ -213,7 +213,7 @@ func appendRequests(t *testing.T, dir string, requests ...*pb.InternalRaftReques
 	if err != nil {
 		t.Fatal(err)
 	}
-	id, _, _, err := wal.Whose(d.WAL())
+	id, _, _, err := wal.ReadIdentity(d.WAL())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,10 +224,10 @@ func appendRequests(t *testing.T, dir string, requests ...*pb.InternalRaftReques
 	batch, last := wal.Batch{HardState: found.HardState}, found.Snapshot.Index
 	for i, r := range requests {
 		last++
-		origin := statemachine.Origin{Proposer: id.Member, Incarnation: found.Incarnation, Sequence: uint64(i + 1)}
+		origin := logentry.Origin{Proposer: id.Member, Incarnation: found.Incarnation, Sequence: uint64(i + 1)}
 		batch.Entries = append(batch.Entries, &raftpb.Entry{
 			Index: new(last), Term: found.HardState.Term, Type: raftpb.EntryNormal.Enum(),
-			Data: statemachine.NewBatch(origin, []*pb.InternalRaftRequest{r}).Encode(format.Oldest),
+			Data: logentry.NewBatch(origin, []*pb.InternalRaftRequest{r}).Encode(format.Oldest),
 		})
 	}
 	batch.HardState.Commit = &last
@@ -282,7 +282,7 @@ func TestLostValues_NoCommandGuessesWhatAnEntryHasDone(t *testing.T) {
 		}
 		holds(t, follow(t, failureOf(t, copyOf(t, dir))), 8, 8, "b2", "c", "d", "e")
 		made := follow(t, said)
-		saved, err := atrest.ReadDataDir(made, "", true)
+		saved, err := offlinedir.ReadDataDir(made, "", true)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,5 +1,5 @@
-// Command detcdutl is the offline tool for data directories, snapshots and backups. Package atrest
-// does most of the work. Commands that etcdutl also has use its flags and output.
+// Command detcdutl is the offline tool for data directories, snapshots and backups. Package
+// offlinedir does most of the work. Commands that etcdutl also has use its flags and output.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
 	"github.com/detcd/detcd/netio/server/capacity"
 )
 
@@ -47,7 +47,7 @@ func main() {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "Error:", show.Harmless(err.Error()))
+	fmt.Fprintln(os.Stderr, "Error:", show.EscapeLines(err.Error()))
 	os.Exit(exitCode(err))
 }
 
@@ -64,7 +64,7 @@ type printer struct {
 	format string
 }
 
-func (p *printer) print(a show.Answer) error {
+func (p *printer) print(a show.Printable) error {
 	formatter, ok := show.New(p.out, show.Options{Format: p.format})
 	if !ok {
 		return exitCodeError{exitBadFeature, errors.New("unsupported output format")}

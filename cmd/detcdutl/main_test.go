@@ -8,8 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -39,7 +40,7 @@ func running(t *testing.T) (*server.Server, string) {
 }
 
 // configFor is that of a member which is alone, on free ports.
-func configFor(dir string) server.Config {
+func configFor(dir string) config.Member {
 	c := server.DefaultConfig()
 	c.DataDir = dir
 	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}

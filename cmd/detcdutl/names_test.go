@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/detcd/detcd/embed"
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/server"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // No name of a member, user, role or key starts a line or controls the terminal.
@@ -17,7 +17,7 @@ func TestNames_AreEscaped(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	const name = "a\x1b[2J\nFORGED"
 	dir, ctx := t.TempDir(), t.Context()
-	m, err := embed.Start(ctx, embed.Config{Adjust: func(c *server.Config) {
+	m, err := embed.Start(ctx, embed.Config{Adjust: func(c *config.Member) {
 		c.DataDir = dir
 		c.Name = name
 		c.InitialCluster = name + "=" + c.AdvertisePeerURLs[0].String()

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // These etcdutl commands do nothing in detcd. They exist because scripts call them.
@@ -18,7 +18,7 @@ import (
 // checkDataDir returns an error unless dataDir is a detcd data directory. It may be in use.
 func checkDataDir(dataDir string) error {
 	dir, err := disk.OpenReadOnly(dataDir, "")
-	if errors.Is(err, disk.ErrLocked) || errors.Is(err, datadir.ErrWALPlace) {
+	if errors.Is(err, disk.ErrLocked) || errors.Is(err, datadir.ErrWALLocation) {
 		return nil
 	}
 	if err != nil {

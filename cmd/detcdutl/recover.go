@@ -10,14 +10,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/internal/shellword"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/shellword"
 )
 
 // recoverCommand creates a cluster from one member's data after quorum loss.
 func recoverCommand(out io.Writer) *cobra.Command {
-	var opts atrest.Recovery
+	var opts offlinedir.RecoverOptions
 	var revisions revisionFlags
 	c := &cobra.Command{
 		Use:   "recover --data-dir DIR",
@@ -45,7 +45,7 @@ Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 			}
 			opts.RevisionBump = revisions.bump
 			opts.StartRevision = revisions.start
-			result, err := atrest.Recover(opts)
+			result, err := offlinedir.Recover(opts)
 			if err != nil {
 				return err
 			}
@@ -74,12 +74,12 @@ func addCompareFlag(f *pflag.FlagSet, others *[]string) {
 }
 
 // printRecovered prints the result and the next steps.
-func printRecovered(out io.Writer, opts *atrest.Recovery, revisions *revisionFlags,
+func printRecovered(out io.Writer, opts *offlinedir.RecoverOptions, revisions *revisionFlags,
 	result *offline.Recovered) {
 	printCompared(out, result.Compared, result.Uncompared())
 	printDropped(out, &result.Dropped)
-	if result.Early != nil {
-		fmt.Fprintf(out, "%s.\n", result.Early)
+	if result.ShortWAL != nil {
+		fmt.Fprintf(out, "%s.\n", result.ShortWAL)
 	}
 	fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 		opts.DataDir, result.Cluster, uint64(result.Member))
@@ -89,7 +89,7 @@ func printRecovered(out io.Writer, opts *atrest.Recovery, revisions *revisionFla
 		fmt.Fprintf(out, "The last entries (%d) were not yet marked as committed. They were "+
 			"applied.\n", n)
 	}
-	fmt.Fprintf(out, "The data of cluster %x is kept in %s.\n", result.Before, strings.Join(result.Aside, " and "))
+	fmt.Fprintf(out, "The data of cluster %x is kept in %s.\n", result.Before, strings.Join(result.SetAsideDirs, " and "))
 	fmt.Fprintln(out, "Start the member with its previous flags.")
 	for _, m := range result.Kept {
 		fmt.Fprintf(out, "Then start %s with an empty data directory, --initial-cluster-state=existing and --initial-cluster=%s. Promote it: detcdctl member promote %x\n",

@@ -14,14 +14,15 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // These releases wrote a directory and buckets like those of disktest.DiskIDs. Version 0.3.0 is
@@ -55,7 +56,7 @@ func answersAsItsBuildDid(t *testing.T, build string) {
 func TestReleasedData_BucketsRestoreWhatTheirBuildHad(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	plain, secret, key := disktest.Buckets(t)
-	restoreWhatTheirBuildHad(t, disktest.Shipped, key, plain, secret)
+	restoreWhatTheirBuildHad(t, disktest.WithBackups, key, plain, secret)
 	for _, build := range []string{
 		disktest.LogNamesBuckets, disktest.DiskIDsBuckets, release020 + "-buckets",
 		release030 + "-buckets", release040 + "-buckets",
@@ -244,23 +245,23 @@ func releasedSnapshot(t *testing.T, dir string) (*statemachine.Machine, *notedFi
 	must(err)
 	must(r.Close())
 	t.Cleanup(func() { must(files.Close()) })
-	noted := &notedFiles{files, map[string]map[statemachine.Piece]bool{}}
+	noted := &notedFiles{files, map[string]map[store.Extent]bool{}}
 	mark := wal.SnapshotMark{Index: newest.Index, Term: newest.Term}
-	m, _, err := snapshot.LoadWith(d, mark, format.Newest, statemachine.Outside{Files: noted})
+	m, _, err := snapshot.LoadWith(d, mark, format.Newest, store.External{Files: noted})
 	must(err)
 	return m, noted
 }
 
 // notedFiles are files of values that note what is read of them.
 type notedFiles struct {
-	files statemachine.ValueFiles
+	files store.ValueFiles
 	// read are the pieces, by the key up to its slash and the way in which they are stored.
-	read map[string]map[statemachine.Piece]bool
+	read map[string]map[store.Extent]bool
 }
 
-func (f *notedFiles) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, error)) ([]byte, error) {
+func (f *notedFiles) ReadExtent(p store.Extent, size int, base func() ([]byte, error)) ([]byte, error) {
 	way := "whole"
-	encoded, err := f.files.ReadPiece(p, size, func() ([]byte, error) {
+	encoded, err := f.files.ReadExtent(p, size, func() ([]byte, error) {
 		way = "difference"
 		return base()
 	})
@@ -271,7 +272,7 @@ func (f *notedFiles) ReadPiece(p statemachine.Piece, size int, base func() ([]by
 	group, _, _ := strings.Cut(string(kv.GetKey()), "/")
 	kind := group + ", " + way
 	if f.read[kind] == nil {
-		f.read[kind] = map[statemachine.Piece]bool{}
+		f.read[kind] = map[store.Extent]bool{}
 	}
 	f.read[kind][p] = true
 	return encoded, err

@@ -15,16 +15,16 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/archive"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/backup/archive"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // restoreCommand performs a point-in-time recovery into a new data directory.
 func restoreCommand(p *printer) *cobra.Command {
-	var opts atrest.WindingBack
+	var opts offlinedir.PointInTimeOptions
 	var toTime string
 	var revisions revisionFlags
 	fromBucket := bucketRestore{revisions: &revisions}
@@ -80,7 +80,7 @@ Output formats: simple, json.`,
 					return err
 				}
 			}
-			result, err := atrest.WindBack(opts)
+			result, err := offlinedir.RecoverToPoint(opts)
 			if err != nil {
 				return err
 			}
@@ -141,7 +141,7 @@ type restoreResult struct {
 // unsupported format must not fail the command.
 func (p *printer) printRestored(text string, result restoreResult) error {
 	if p.format == "json" {
-		return p.print(show.Told(text, result))
+		return p.print(show.Custom(text, result))
 	}
 	_, err := io.WriteString(p.out, text)
 	return err

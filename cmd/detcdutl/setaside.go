@@ -17,7 +17,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // newWALBytes is the space of a new member's first WAL segment and its successor.
@@ -126,9 +126,9 @@ func checkStopped(dataDir, walDir string) error {
 		}
 	}
 	for _, dir := range []string{dataDir, member, walDir} {
-		release(disk.Share(filepath.Join(dir, datadir.LockName)))
+		release(disk.OpenShared(filepath.Join(dir, datadir.LockName)))
 	}
-	release(disk.Share(filepath.Join(member, "snap", "db")))
+	release(disk.OpenShared(filepath.Join(member, "snap", "db")))
 	// etcd unlocks its database during a defragmentation, but never its last WAL segment.
 	segments, _ := fileutil.ReadDir(walDir, fileutil.WithExt(".wal")) // it may not exist
 	for _, name := range segments {
@@ -188,7 +188,7 @@ func requireFree(dir string, need int64) error {
 	for !disk.System.Exists(dir) && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)
 	}
-	free, err := disk.System.Disk(dir).Room()
+	free, err := disk.System.Disk(dir).FreeSpace()
 	if err != nil || free >= need {
 		return nil
 	}

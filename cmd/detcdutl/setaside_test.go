@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
 )
@@ -57,7 +57,7 @@ func TestSetAside_ThenRestoreWithAWALDir(t *testing.T) {
 	prints(t, false, "add "+wal, "set-aside", data)
 	prints(t, false, "give that as --data-dir", "set-aside", "--data-dir="+root)
 	prints(t, false, "give that as --data-dir", "set-aside", data+"/default")
-	if _, err := disk.System.Disk(root).Room(); err == nil {
+	if _, err := disk.System.Disk(root).FreeSpace(); err == nil {
 		prints(t, false, "Free some space", "set-aside", data, wal, "--min-free=900000GiB")
 	}
 	prints(t, false, "has a WAL", "snapshot", "restore", backup, data+"2", wal)

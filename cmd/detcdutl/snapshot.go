@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/backup/etcddb"
 )
 
 func snapshotCommand(p *printer) *cobra.Command {
@@ -35,11 +35,11 @@ is checked.`,
 			if len(args) != 1 {
 				return exitCodeError{exitBadArgs, errors.New("snapshot status requires exactly one argument")}
 			}
-			status, err := atrest.BackupStatus(args[0])
+			status, err := offlinedir.BackupStatus(args[0])
 			if err != nil {
 				return err
 			}
-			if info, err := os.Stat(args[0]); err == nil && !backup.HasHash(info.Size()) {
+			if info, err := os.Stat(args[0]); err == nil && !etcddb.HasHash(info.Size()) {
 				fmt.Fprintf(c.ErrOrStderr(), "%s has no SHA-256, so only its structure was "+
 					"checked. That is normal for member/snap/db, but not for a saved snapshot.\n",
 					args[0])
@@ -50,7 +50,7 @@ is checked.`,
 }
 
 func snapshotRestoreCommand(p *printer) *cobra.Command {
-	var opts atrest.Restoration
+	var opts offlinedir.RestoreOptions
 	var peerURLs string
 	var revisions revisionFlags
 	c := &cobra.Command{
@@ -87,7 +87,7 @@ Give auto on the first machine only, and the revision that it prints on the othe
 			}
 			opts.RevisionBump = revisions.bump
 			opts.StartRevision = revisions.start
-			result, err := atrest.RestoreBackup(opts)
+			result, err := offlinedir.RestoreBackup(opts)
 			if err != nil {
 				return err
 			}

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -174,8 +174,8 @@ func fileRevision(path string) (revision int64) {
 		return 0
 	}
 	defer f.Close()
-	_ = (&offline.Backup{In: f, Size: info.Size()}).Read(func(db *backup.File) error {
-		state, err := db.Aside()
+	_ = (&offline.Backup{In: f, Size: info.Size()}).Read(func(db *etcddb.File) error {
+		state, err := db.Metadata()
 		if err == nil {
 			revision = state.Revision
 		}

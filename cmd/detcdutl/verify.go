@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -24,11 +24,11 @@ The exit code is 0 if the data is intact, 2 if it is corrupt, and 1 if the check
 Output formats: simple, json.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			v, err := atrest.Verify(dataDir, walDir)
+			v, err := offlinedir.Verify(dataDir, walDir)
 			if err != nil {
 				return err
 			}
-			if err := p.print(show.Told(formatVerified(dataDir, v), verifiedJSON(v))); err != nil {
+			if err := p.print(show.Custom(formatVerified(dataDir, v), verifiedJSON(v))); err != nil {
 				return err
 			}
 			if n := len(v.Damages); n > 0 {
@@ -69,7 +69,7 @@ func formatVerified(dataDir string, v *offline.Verified) string {
 	}
 	for _, d := range v.Damages {
 		fmt.Fprintf(&b, "DAMAGED: %s at offset %d: %s\n", d.File, d.Offset, d.Reason)
-		if d.Spare {
+		if d.NonFatal {
 			b.WriteString("         The member does not need it to start\n")
 		}
 	}

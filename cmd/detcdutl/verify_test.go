@@ -9,19 +9,19 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 func TestVerify_AgreesWithAStartOnVerdicts(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	s, source := running(t)
 	during(t, s, func(ctx context.Context, c *clientv3.Client) error { return putKeys(ctx, c, 0, 3) })
-	who, _, err := boot.IdentityIn(disk.System, source)
+	who, _, err := boot.ReadIdentity(disk.System, source)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,11 +16,11 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 func walCommand(p *printer) *cobra.Command {
@@ -54,7 +54,7 @@ The directory is not modified. The exit code is 2 if the WAL is corrupt.`,
 			if err := d.prepare(); err != nil {
 				return exitCodeError{exitBadArgs, err}
 			}
-			summary, err := atrest.ExamineLog(dataDir, walDir, wal.Examination{Visit: d.visitRecord, Damaged: d.reportDamage})
+			summary, err := offlinedir.ExamineLog(dataDir, walDir, wal.Examination{Visit: d.visitRecord, Damaged: d.reportDamage})
 			if err != nil {
 				return err
 			}
@@ -201,7 +201,7 @@ func (d *walDump) printNonKeyEntry(rec *dumpRecord, text string) error {
 }
 
 // printRequests prints the requests of a batch.
-func (d *walDump) printRequests(rec *dumpRecord, e *statemachine.Envelope) error {
+func (d *walDump) printRequests(rec *dumpRecord, e *logentry.Proposal) error {
 	callers := e.Callers
 	callerRequests := uint64(0)
 	for _, r := range e.Requests {
@@ -213,7 +213,7 @@ func (d *walDump) printRequests(rec *dumpRecord, e *statemachine.Envelope) error
 				callers, callerRequests = callers[1:], 0
 			}
 		}
-		if f := statemachine.FollowOf(r); f != nil {
+		if f := logentry.FollowOf(r); f != nil {
 			if err := d.printFollow(*rec, f); err != nil {
 				return err
 			}
@@ -232,7 +232,7 @@ func (d *walDump) printRequests(rec *dumpRecord, e *statemachine.Envelope) error
 				return err
 			}
 		}
-		text := linearizability.Text(msg)
+		text := linearizability.FormatMessage(msg)
 		if rec.User != "" {
 			text += " (by " + rec.User + ")"
 		}
@@ -244,9 +244,9 @@ func (d *walDump) printRequests(rec *dumpRecord, e *statemachine.Envelope) error
 }
 
 // printFollow prints a shadow's request. Key filters match the keys that it changes.
-func (d *walDump) printFollow(rec dumpRecord, f *statemachine.Follow) error {
+func (d *walDump) printFollow(rec dumpRecord, f *logentry.Follow) error {
 	matches := d.key == "" && d.prefix == "" ||
-		slices.ContainsFunc(f.Changes.List, func(c statemachine.Followed) bool {
+		slices.ContainsFunc(f.Changes.List, func(c logentry.Followed) bool {
 			return d.matchesKeyFilter(&pb.PutRequest{Key: c.Key})
 		})
 	if !matches || !d.includesType(typeFollow) {
@@ -292,27 +292,27 @@ func redact(msg proto.Message) proto.Message {
 	return msg
 }
 
-func changeText(c *statemachine.MemberChange) string {
+func changeText(c *logentry.MemberChange) string {
 	m := &c.Member
 	switch c.Kind {
-	case statemachine.AddVoter:
+	case logentry.AddVoter:
 		return fmt.Sprintf("add member %x %s at %s", m.ID, show.Plain(m.Name), strings.Join(m.PeerURLs, ","))
-	case statemachine.AddLearner:
+	case logentry.AddLearner:
 		return fmt.Sprintf("add learner %x %s at %s", m.ID, show.Plain(m.Name), strings.Join(m.PeerURLs, ","))
-	case statemachine.Promote:
+	case logentry.Promote:
 		return fmt.Sprintf("promote member %x", m.ID)
-	case statemachine.Remove:
+	case logentry.Remove:
 		return fmt.Sprintf("remove member %x", m.ID)
-	case statemachine.Bootstrap:
+	case logentry.Bootstrap:
 		if m.Disk == 0 {
 			return fmt.Sprintf("bootstrap without member %x", m.ID)
 		}
 		return fmt.Sprintf("bootstrap member %x on disk %x", m.ID, m.Disk)
-	case statemachine.Admit:
+	case logentry.Admit:
 		return fmt.Sprintf("admit member %x on disk %x", m.ID, m.Disk)
-	case statemachine.Activate:
+	case logentry.Activate:
 		return fmt.Sprintf("activate voter %x", m.ID)
-	case statemachine.Replace:
+	case logentry.Replace:
 		return fmt.Sprintf("replace member %x by %x at %s", m.Replaces, m.ID,
 			strings.Join(m.PeerURLs, ","))
 	}

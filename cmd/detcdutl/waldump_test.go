@@ -7,18 +7,19 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 func TestWALDump_ShowsWhatAShadowDoes(t *testing.T) {
-	changed := statemachine.Followed{KeyValue: statemachine.KeyValue{Key: []byte("app/k"), Mod: 8}}
-	var e statemachine.Envelope
-	for _, f := range []statemachine.Follow{
-		{Kind: statemachine.FollowChanges,
-			Changes: statemachine.Changes{After: 7, List: []statemachine.Followed{changed}}},
-		{Kind: statemachine.FollowUsers, Auth: statemachine.ImportedAuth{TokenKey: []byte("secret"),
+	changed := logentry.Followed{KeyValue: store.KeyValue{Key: []byte("app/k"), Mod: 8}}
+	var e logentry.Proposal
+	for _, f := range []logentry.Follow{
+		{Kind: logentry.FollowChanges,
+			Changes: logentry.Changes{After: 7, List: []logentry.Followed{changed}}},
+		{Kind: logentry.FollowUsers, Auth: logentry.ImportedAuth{TokenKey: []byte("secret"),
 			Users: []*authpb.User{{Name: []byte("root"), Password: []byte("secret")}}}},
-		{Kind: statemachine.FollowPromote},
+		{Kind: logentry.FollowPromote},
 	} {
 		e.Requests = append(e.Requests, f.Request())
 	}
@@ -50,14 +51,14 @@ func TestWALDump_ShowsWhatAShadowDoes(t *testing.T) {
 }
 
 func TestWALDump_NamesAdmissionsAndRepairs(t *testing.T) {
-	admitted := statemachine.MemberInfo{ID: 0xa, Disk: 0xd}
-	vacant := statemachine.MemberInfo{ID: 0xa, Replaces: 0xb, PeerURLs: []string{"URL"}}
-	for want, c := range map[string]statemachine.MemberChange{
-		"bootstrap member a on disk d": {Kind: statemachine.Bootstrap, Member: admitted},
-		"bootstrap without member a":   {Kind: statemachine.Bootstrap, Member: vacant},
-		"admit member a on disk d":     {Kind: statemachine.Admit, Member: admitted},
-		"activate voter a":             {Kind: statemachine.Activate, Member: admitted},
-		"replace member b by a at URL": {Kind: statemachine.Replace, Member: vacant},
+	admitted := logentry.MemberInfo{ID: 0xa, Disk: 0xd}
+	vacant := logentry.MemberInfo{ID: 0xa, Replaces: 0xb, PeerURLs: []string{"URL"}}
+	for want, c := range map[string]logentry.MemberChange{
+		"bootstrap member a on disk d": {Kind: logentry.Bootstrap, Member: admitted},
+		"bootstrap without member a":   {Kind: logentry.Bootstrap, Member: vacant},
+		"admit member a on disk d":     {Kind: logentry.Admit, Member: admitted},
+		"activate voter a":             {Kind: logentry.Activate, Member: admitted},
+		"replace member b by a at URL": {Kind: logentry.Replace, Member: vacant},
 	} {
 		if got := changeText(&c); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// metricsFile lists what members show, with labels. A test in netio/e2e holds it to members that run.
-const metricsFile = "../../netio/e2e/testdata/metrics.txt"
+// metricsFile lists what members show, with labels. A test in internal/e2e holds it to members that run.
+const metricsFile = "../../internal/e2e/testdata/metrics.txt"
 
 var reader = parser.NewParser(parser.Options{})
 

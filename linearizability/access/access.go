@@ -18,28 +18,28 @@ import (
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
-// Call is a call outside the operation history, such as a lease renewal. By is its caller. Its
+// Call is a call outside the operation history, such as a lease renewal. Caller is its caller. Its
 // member authorized it against states between From and To.
 type Call struct {
 	Client  int
-	By      model.Caller
+	Caller  model.Caller
 	Request proto.Message
 	// From and To are the member's applied indexes at the request and at the response.
 	From, To uint64
 	At       int64 // true time of the response in nanoseconds, or 0 without one
 	Err      error
-	// Stands is set for a streaming call that was still open when the run ended.
-	Stands bool
+	// StillOpen is set for a streaming call that was still open when the run ended.
+	StillOpen bool
 }
 
 // Run is the input of Check.
 type Run struct {
-	Truth   *linearizability.Truth
-	History linearizability.History
-	Calls   []*Call
-	Watches []*watches.Record
-	// RanOut reports whether a token may have expired by a true time.
-	RanOut func(caller model.Caller, trueTime int64) bool
+	CommittedLog *linearizability.CommittedLog
+	History      linearizability.History
+	Calls        []*Call
+	Watches      []*watches.Record
+	// TokenExpired reports whether a token may have expired by a true time.
+	TokenExpired func(caller model.Caller, trueTime int64) bool
 }
 
 const (
@@ -52,7 +52,7 @@ const (
 // Check checks all invariants of this package. It returns how many calls were allowed and denied
 // while authentication was enabled.
 func Check(r Run) (Tally, *linearizability.Violation) {
-	rp := newReplay(r.Truth)
+	rp := newReplay(r.CommittedLog)
 	for i := range r.History {
 		r.addEarlyRejection(rp, i)
 	}
@@ -86,31 +86,31 @@ func sameError(a, b error) bool {
 // that has not yet learned that authentication is enabled ignores such a token, and treats the
 // caller as anonymous.
 func (r *Run) tokenMayHaveExpired(caller model.Caller, err error, trueTime int64) bool {
-	return isIdentityError(err) && r.RanOut(caller, trueTime)
+	return isIdentityError(err) && r.TokenExpired(caller, trueTime)
 }
 
 // addEarlyRejection queues an operation that was rejected without a log position. Some state that
 // its member may have had must also reject it.
 func (r *Run) addEarlyRejection(rp *replay, i int) {
 	o := &r.History[i]
-	if o.Index > 0 || o.Outcome != linearizability.Refused || !isAuthError(o.Err) || r.tokenMayHaveExpired(o.By, o.Err, int64(o.Return)) {
+	if o.Index > 0 || o.Outcome != linearizability.Rejected || !isAuthError(o.Err) || r.tokenMayHaveExpired(o.Caller, o.Err, int64(o.Return)) {
 		return
 	}
-	rp.add(&decision{from: 0, to: r.Truth.Known(o.Return), caller: o.By, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *linearizability.Violation {
-		return linearizability.Broken(invariantCalls, []int{i}, "op %d of %s was denied (%s), but no state denies it: %s", i, describeCaller(o.By), rpctypes.ErrorDesc(o.Err), linearizability.Text(o.Request))
+	rp.add(&decision{from: 0, to: r.CommittedLog.AppliedByStamp(o.Return), caller: o.Caller, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *linearizability.Violation {
+		return linearizability.NewViolation(invariantCalls, []int{i}, "op %d of %s was denied (%s), but no state denies it: %s", i, describeCaller(o.Caller), rpctypes.ErrorDesc(o.Err), linearizability.FormatMessage(o.Request))
 	}})
 }
 
 func (r *Run) addCall(rp *replay, c *Call) {
-	if c.Stands {
-		end := len(r.Truth.Log())
-		rp.add(&decision{from: end, to: end, running: true, caller: c.By, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
-			return linearizability.Broken(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.By), linearizability.Text(c.Request)).
-				About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
+	if c.StillOpen {
+		end := len(r.CommittedLog.Log())
+		rp.add(&decision{from: end, to: end, running: true, caller: c.Caller, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
+			return linearizability.NewViolation(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.Caller), linearizability.FormatMessage(c.Request)).
+				WithSubject(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
 		}})
 		return
 	}
-	if c.At == 0 || c.Err != nil && !isAuthError(c.Err) || r.tokenMayHaveExpired(c.By, c.Err, c.At) {
+	if c.At == 0 || c.Err != nil && !isAuthError(c.Err) || r.tokenMayHaveExpired(c.Caller, c.Err, c.At) {
 		return
 	}
 	violation := func() *linearizability.Violation {
@@ -118,10 +118,10 @@ func (r *Run) addCall(rp *replay, c *Call) {
 		if c.Err != nil {
 			verdict = "denied (" + rpctypes.ErrorDesc(c.Err) + ")"
 		}
-		return linearizability.Broken(invariantCalls, nil, "client %d made a call as %s that was %s at %s. No state between entries %d and %d agrees: %s", c.Client, describeCaller(c.By), verdict,
-			linearizability.Clock(c.At), c.From, c.To, linearizability.Text(c.Request)).About(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From, c.To}, Until: uint64(c.At)})
+		return linearizability.NewViolation(invariantCalls, nil, "client %d made a call as %s that was %s at %s. No state between entries %d and %d agrees: %s", c.Client, describeCaller(c.Caller), verdict,
+			linearizability.FormatTime(c.At), c.From, c.To, linearizability.FormatMessage(c.Request)).WithSubject(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From, c.To}, Until: uint64(c.At)})
 	}
-	d := decision{from: rp.stateAfter(c.From), to: rp.stateAfter(c.To), caller: c.By, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
+	d := decision{from: rp.stateAfter(c.From), to: rp.stateAfter(c.To), caller: c.Caller, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
 	if c.Err != nil {
 		rp.add(&d)
 		return
@@ -172,34 +172,34 @@ func impliedRequests(m proto.Message) []proto.Message {
 // The member may have authorized the watch slightly earlier.
 func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
 	open := false
-	for _, received := range w.Told {
+	for _, received := range w.Responses {
 		resp := received.Response
 		if received.Applied == 0 {
 			return // the run has no users
 		}
 		open = resp.GetCreated() && !resp.GetCanceled() || open && !resp.GetCanceled()
-		d := decision{from: rp.stateAfter(received.From), to: rp.stateAfter(received.Applied), caller: w.By, requests: []proto.Message{w.Request}}
+		d := decision{from: rp.stateAfter(received.From), to: rp.stateAfter(received.Applied), caller: w.Caller, requests: []proto.Message{w.Request}}
 		d.running = !resp.GetCreated()
 		switch {
-		case watches.Forbidden(resp.GetCancelReason()):
+		case watches.IsAuthReason(resp.GetCancelReason()):
 			d.err = cancelReasonError(resp.GetCancelReason())
-			if r.tokenMayHaveExpired(w.By, d.err, received.Time) {
+			if r.tokenMayHaveExpired(w.Caller, d.err, received.Time) {
 				continue
 			}
 		case resp.GetCanceled(), len(resp.GetEvents()) == 0 && !resp.GetCreated():
 			continue
 		}
 		d.violation = func() *linearizability.Violation {
-			return linearizability.Broken(invariantWatchEvents, nil, "watch %d of %s (%s) received a response from the state after entry %d: %s %s. That state's permissions contradict it", i, describeCaller(w.By),
-				linearizability.Text(w.Request), received.Applied, linearizability.Text(resp), resp.GetCancelReason()).About(linearizability.Subject{Watches: []int{i}, Entries: []uint64{received.Applied}, Until: received.Stamp})
+			return linearizability.NewViolation(invariantWatchEvents, nil, "watch %d of %s (%s) received a response from the state after entry %d: %s %s. That state's permissions contradict it", i, describeCaller(w.Caller),
+				linearizability.FormatMessage(w.Request), received.Applied, linearizability.FormatMessage(resp), resp.GetCancelReason()).WithSubject(linearizability.Subject{Watches: []int{i}, Entries: []uint64{received.Applied}, Until: received.Stamp})
 		}
 		rp.add(&d)
 	}
 	if open && w.Live {
-		end := len(r.Truth.Log())
-		rp.add(&decision{from: end, to: end, running: true, caller: w.By, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
-			return linearizability.Broken(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.By), linearizability.Text(w.Request)).
-				About(linearizability.Subject{Watches: []int{i}})
+		end := len(r.CommittedLog.Log())
+		rp.add(&decision{from: end, to: end, running: true, caller: w.Caller, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
+			return linearizability.NewViolation(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.Caller), linearizability.FormatMessage(w.Request)).
+				WithSubject(linearizability.Subject{Watches: []int{i}})
 		}})
 	}
 }

@@ -22,7 +22,7 @@ var (
 )
 
 // story is a log in which ann may read the keys under a/ and e/ from entry 7 on, no more those under a/ from 8 on, and has another password from 9 on.
-func story() *linearizability.Truth {
+func story() *linearizability.CommittedLog {
 	reads := func(key, end string) *pb.InternalRaftRequest {
 		return &pb.InternalRaftRequest{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{Name: "reader",
 			Perm: &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(key), RangeEnd: []byte(end)}}}
@@ -42,7 +42,7 @@ func story() *linearizability.Truth {
 	} {
 		log = append(log, linearizability.Applied{Index: uint64(i + 1), Request: r})
 	}
-	return linearizability.NewTruth(log, logtest.Each)
+	return linearizability.NewCommittedLog(log, logtest.ApplyTime)
 }
 
 func never(model.Caller, int64) bool { return false }
@@ -54,7 +54,7 @@ const (
 	stands  = "an observer's stream ends as its client may not have it any more"
 )
 
-func TestCallsAreJudgedByAStateOfTheirTime(t *testing.T) {
+func TestCallsAreCheckedByAStateOfTheirTime(t *testing.T) {
 	get := &pb.RangeRequest{Key: []byte("a/1"), RangeEnd: []byte("a/9")}
 	for _, c := range []struct {
 		name string
@@ -64,25 +64,25 @@ func TestCallsAreJudgedByAStateOfTheirTime(t *testing.T) {
 		{"nobody, before it is on", access.Call{Request: get, From: 6, To: 6}, ""},
 		{"nobody", access.Call{Request: get, From: 7, To: 7}, does},
 		{"nobody, who is told so", access.Call{Request: get, From: 7, To: 7, Err: rpctypes.ErrGRPCUserEmpty}, ""},
-		{"who may", access.Call{By: ann, Request: get, From: 7, To: 7}, ""},
-		{"who may, and is refused", access.Call{By: ann, Request: get, From: 7, To: 7, Err: rpctypes.ErrGRPCPermissionDenied}, does},
-		{"who may no more", access.Call{By: ann, Request: get, From: 8, To: 8}, does},
-		{"who may no more, and is told so", access.Call{By: ann, Request: get, From: 8, To: 8, Err: rpctypes.ErrGRPCPermissionDenied}, ""},
-		{"as the right goes", access.Call{By: ann, Request: get, From: 7, To: 8}, ""},
-		{"as the right goes, and is refused", access.Call{By: ann, Request: get, From: 7, To: 8, Err: rpctypes.ErrGRPCPermissionDenied}, ""},
-		{"a void token", access.Call{By: ann, Request: &pb.StatusRequest{}, From: 9, To: 9}, does},
-		{"a void token, and is told so", access.Call{By: ann, Request: get, From: 9, To: 9, Err: rpctypes.ErrGRPCInvalidAuthToken}, ""},
-		{"a good token that is refused", access.Call{By: ann, Request: get, From: 8, To: 8, Err: rpctypes.ErrGRPCInvalidAuthToken}, does},
-		{"beyond the range", access.Call{By: ann, Request: &pb.RangeRequest{Key: []byte("a/1"), RangeEnd: []byte{0}}, From: 7, To: 7}, does},
-		{"an election's leader", access.Call{By: ann, Request: &v3electionpb.LeaderRequest{Name: []byte("a/1")}, From: 7, To: 7}, ""},
-		{"another election's leader", access.Call{By: ann, Request: &v3electionpb.LeaderRequest{Name: []byte("e")}, From: 7, To: 7}, does},
-		{"root's business", access.Call{By: ann, Request: &pb.MoveLeaderRequest{}, From: 7, To: 7}, does},
-		{"root", access.Call{By: root, Request: &pb.MoveLeaderRequest{}, From: 9, To: 9}, ""},
+		{"who may", access.Call{Caller: ann, Request: get, From: 7, To: 7}, ""},
+		{"who may, and is refused", access.Call{Caller: ann, Request: get, From: 7, To: 7, Err: rpctypes.ErrGRPCPermissionDenied}, does},
+		{"who may no more", access.Call{Caller: ann, Request: get, From: 8, To: 8}, does},
+		{"who may no more, and is told so", access.Call{Caller: ann, Request: get, From: 8, To: 8, Err: rpctypes.ErrGRPCPermissionDenied}, ""},
+		{"as the right goes", access.Call{Caller: ann, Request: get, From: 7, To: 8}, ""},
+		{"as the right goes, and is refused", access.Call{Caller: ann, Request: get, From: 7, To: 8, Err: rpctypes.ErrGRPCPermissionDenied}, ""},
+		{"a void token", access.Call{Caller: ann, Request: &pb.StatusRequest{}, From: 9, To: 9}, does},
+		{"a void token, and is told so", access.Call{Caller: ann, Request: get, From: 9, To: 9, Err: rpctypes.ErrGRPCInvalidAuthToken}, ""},
+		{"a good token that is refused", access.Call{Caller: ann, Request: get, From: 8, To: 8, Err: rpctypes.ErrGRPCInvalidAuthToken}, does},
+		{"beyond the range", access.Call{Caller: ann, Request: &pb.RangeRequest{Key: []byte("a/1"), RangeEnd: []byte{0}}, From: 7, To: 7}, does},
+		{"an election's leader", access.Call{Caller: ann, Request: &v3electionpb.LeaderRequest{Name: []byte("a/1")}, From: 7, To: 7}, ""},
+		{"another election's leader", access.Call{Caller: ann, Request: &v3electionpb.LeaderRequest{Name: []byte("e")}, From: 7, To: 7}, does},
+		{"root's business", access.Call{Caller: ann, Request: &pb.MoveLeaderRequest{}, From: 7, To: 7}, does},
+		{"root", access.Call{Caller: root, Request: &pb.MoveLeaderRequest{}, From: 9, To: 9}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.call.At = 20 * logtest.Second
-			_, v := access.Check(access.Run{Truth: story(), Calls: []*access.Call{&c.call}, RanOut: never})
-			logtest.Verdict(t, v, c.want)
+			_, v := access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{&c.call}, TokenExpired: never})
+			logtest.WantViolation(t, v, c.want)
 		})
 	}
 }
@@ -95,23 +95,23 @@ func TestWhatStandsAtTheEndIsAllowed(t *testing.T) {
 		stands bool
 		want   string
 	}{{root, true, ""}, {ann, true, stands}, {ann, false, ""}, {model.Caller{}, true, stands}} {
-		_, v := access.Check(access.Run{Truth: story(), Calls: []*access.Call{{By: c.by, Request: observe, From: 7, Stands: c.stands}}, RanOut: never})
-		logtest.Verdict(t, v, c.want)
+		_, v := access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{{Caller: c.by, Request: observe, From: 7, StillOpen: c.stands}}, TokenExpired: never})
+		logtest.WantViolation(t, v, c.want)
 	}
 }
 
 func TestATokenMayHaveRunOut(t *testing.T) {
-	c := access.Call{By: ann, Request: &pb.StatusRequest{}, From: 8, To: 8, At: 1, Err: rpctypes.ErrGRPCInvalidAuthToken}
-	_, v := access.Check(access.Run{Truth: story(), Calls: []*access.Call{&c}, RanOut: func(model.Caller, int64) bool { return true }})
-	logtest.Verdict(t, v, "")
-	c.By.Revision, c.Err = 0, nil // it has, for certain
-	_, v = access.Check(access.Run{Truth: story(), Calls: []*access.Call{&c}, RanOut: never})
-	logtest.Verdict(t, v, does)
+	c := access.Call{Caller: ann, Request: &pb.StatusRequest{}, From: 8, To: 8, At: 1, Err: rpctypes.ErrGRPCInvalidAuthToken}
+	_, v := access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{&c}, TokenExpired: func(model.Caller, int64) bool { return true }})
+	logtest.WantViolation(t, v, "")
+	c.Caller.Revision, c.Err = 0, nil // it has, for certain
+	_, v = access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{&c}, TokenExpired: never})
+	logtest.WantViolation(t, v, does)
 }
 
 func TestARefusalWithoutAPlaceHasItsState(t *testing.T) {
 	refused := func(by model.Caller, err error) linearizability.History {
-		return linearizability.History{{By: by, Call: 1, Return: 5000, Request: &pb.CompactionRequest{}, Outcome: linearizability.Refused, Err: err}}
+		return linearizability.History{{Caller: by, Call: 1, Return: 5000, Request: &pb.CompactionRequest{}, Outcome: linearizability.Rejected, Err: err}}
 	}
 	for _, c := range []struct {
 		history linearizability.History
@@ -120,34 +120,34 @@ func TestARefusalWithoutAPlaceHasItsState(t *testing.T) {
 		{refused(ann, rpctypes.ErrGRPCPermissionDenied), ""}, {refused(root, rpctypes.ErrGRPCPermissionDenied), does}, {refused(root, rpctypes.ErrGRPCInvalidAuthToken), does},
 		{refused(model.Caller{}, rpctypes.ErrGRPCUserEmpty), ""}, {refused(root, rpctypes.ErrGRPCTimeout), ""},
 	} {
-		_, v := access.Check(access.Run{Truth: story(), History: c.history, RanOut: never})
-		logtest.Verdict(t, v, c.want)
+		_, v := access.Check(access.Run{CommittedLog: story(), History: c.history, TokenExpired: never})
+		logtest.WantViolation(t, v, c.want)
 	}
 }
 
 func TestWatchesTellWhatTheirClientsMaySee(t *testing.T) {
-	told := func(applied uint64, resp *pb.WatchResponse) watches.Told {
-		return watches.Told{Response: resp, From: applied, Applied: applied}
+	told := func(applied uint64, resp *pb.WatchResponse) watches.Received {
+		return watches.Received{Response: resp, From: applied, Applied: applied}
 	}
 	created, event := &pb.WatchResponse{Created: true}, &pb.WatchResponse{Events: []*mvccpb.Event{{}}}
 	forbidden := &pb.WatchResponse{Canceled: true, CancelReason: rpctypes.ErrGRPCPermissionDenied.Error()}
 	for _, c := range []struct {
 		name string
 		live bool
-		told []watches.Told
+		told []watches.Received
 		want string
 	}{
-		{"while it may", false, []watches.Told{told(7, created), told(7, event)}, ""},
-		{"after that", false, []watches.Told{told(7, created), told(8, event)}, watched},
-		{"begun after that", false, []watches.Told{told(8, created)}, watched},
-		{"it ends", true, []watches.Told{told(7, created), told(8, forbidden)}, ""},
-		{"it ends too early", true, []watches.Told{told(7, created), told(7, forbidden)}, watched},
-		{"it does not end", true, []watches.Told{told(7, created)}, ended},
+		{"while it may", false, []watches.Received{told(7, created), told(7, event)}, ""},
+		{"after that", false, []watches.Received{told(7, created), told(8, event)}, watched},
+		{"begun after that", false, []watches.Received{told(8, created)}, watched},
+		{"it ends", true, []watches.Received{told(7, created), told(8, forbidden)}, ""},
+		{"it ends too early", true, []watches.Received{told(7, created), told(7, forbidden)}, watched},
+		{"it does not end", true, []watches.Received{told(7, created)}, ended},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := &watches.Record{By: ann, Request: &pb.WatchCreateRequest{Key: []byte("a/1")}, Told: c.told, Live: c.live}
-			_, v := access.Check(access.Run{Truth: story(), Watches: []*watches.Record{w}, RanOut: never})
-			logtest.Verdict(t, v, c.want)
+			w := &watches.Record{Caller: ann, Request: &pb.WatchCreateRequest{Key: []byte("a/1")}, Responses: c.told, Live: c.live}
+			_, v := access.Check(access.Run{CommittedLog: story(), Watches: []*watches.Record{w}, TokenExpired: never})
+			logtest.WantViolation(t, v, c.want)
 		})
 	}
 }
@@ -155,12 +155,12 @@ func TestWatchesTellWhatTheirClientsMaySee(t *testing.T) {
 func TestTallyCountsWhatWasAllowedAndRefused(t *testing.T) {
 	calls := []*access.Call{
 		{Request: &pb.StatusRequest{}, From: 6, To: 6, At: 1}, // it is off
-		{By: ann, Request: &pb.StatusRequest{}, From: 7, To: 7, At: 1},
+		{Caller: ann, Request: &pb.StatusRequest{}, From: 7, To: 7, At: 1},
 		{Request: &pb.StatusRequest{}, From: 7, To: 7, At: 1, Err: rpctypes.ErrGRPCUserEmpty},
-		{By: ann, Request: &pb.StatusRequest{}, From: 7, To: 7},
+		{Caller: ann, Request: &pb.StatusRequest{}, From: 7, To: 7},
 	}
-	got, v := access.Check(access.Run{Truth: story(), Calls: calls, RanOut: never})
-	logtest.Verdict(t, v, "")
+	got, v := access.Check(access.Run{CommittedLog: story(), Calls: calls, TokenExpired: never})
+	logtest.WantViolation(t, v, "")
 	if got.String() != "Status 1/1" {
 		t.Errorf("counted: %v", got)
 	}

@@ -17,7 +17,7 @@ import (
 type decision struct {
 	from, to  int
 	caller    model.Caller
-	running   bool // it is about a watch or observer that has begun: see model.State.Continued
+	running   bool // it is about a watch or observer that has begun: see model.State.StreamCaller
 	requests  []proto.Message
 	err       error // nil if allowed
 	violation func() *linearizability.Violation
@@ -25,27 +25,27 @@ type decision struct {
 
 // replay checks all decisions in one pass over the log.
 type replay struct {
-	truth       *linearizability.Truth
-	pending     []*decision
-	authEnabled []bool // by state
+	committedLog *linearizability.CommittedLog
+	pending      []*decision
+	authEnabled  []bool // by state
 }
 
-func newReplay(t *linearizability.Truth) *replay { return &replay{truth: t} }
+func newReplay(t *linearizability.CommittedLog) *replay { return &replay{committedLog: t} }
 
 func (r *replay) add(d *decision) { r.pending = append(r.pending, d) }
 
 // stateAfter returns the state after an entry.
 func (r *replay) stateAfter(index uint64) int {
-	log := r.truth.Log()
+	log := r.committedLog.Log()
 	return sort.Search(len(log), func(i int) bool { return log[i].Index > index })
 }
 
 func (r *replay) run() *linearizability.Violation {
 	slices.SortStableFunc(r.pending, func(a, b *decision) int { return cmp.Compare(a.from, b.from) })
 	var active []*decision
-	state, log, revision := model.New(), r.truth.Log(), uint64(0)
+	state, log, revision := model.New(), r.committedLog.Log(), uint64(0)
 	for n := 0; ; n++ {
-		enabled, current := state.Auth()
+		enabled, current := state.AuthStatus()
 		r.authEnabled = append(r.authEnabled, enabled)
 		changed := current != revision || n > 0 && enabled != r.authEnabled[n-1]
 		revision = current
@@ -77,14 +77,14 @@ func (r *replay) run() *linearizability.Violation {
 func (d *decision) matches(s *model.State) bool {
 	caller := d.caller
 	if d.running {
-		caller = s.Continued(caller)
+		caller = s.StreamCaller(caller)
 	}
 	if isIdentityError(d.err) { // members check the token before the request
-		err := s.Proved(caller)
+		err := s.Authenticate(caller)
 		return isIdentityError(err) && (caller.User != "" || sameError(d.err, err))
 	}
 	for _, m := range d.requests {
-		err := s.May(caller, m)
+		err := s.Authorize(caller, m)
 		switch {
 		case d.err == nil && err != nil:
 			return false

@@ -69,9 +69,9 @@ func (r *Run) tally(rp *replay) (t Tally) {
 		}
 	}
 	for _, w := range r.Watches {
-		if len(w.Told) > 0 && rp.authEnabled[rp.stateAfter(w.Told[0].Applied)] {
+		if len(w.Responses) > 0 && rp.authEnabled[rp.stateAfter(w.Responses[0].Applied)] {
 			var err error
-			if last := w.Told[len(w.Told)-1].Response; last.GetCanceled() && last.GetCancelReason() != "" && last.GetCompactRevision() == 0 {
+			if last := w.Responses[len(w.Responses)-1].Response; last.GetCanceled() && last.GetCancelReason() != "" && last.GetCompactRevision() == 0 {
 				err = cancelReasonError(last.GetCancelReason())
 			}
 			t.record(w.Request, err)

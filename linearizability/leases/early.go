@@ -1,6 +1,8 @@
 package leases
 
-import "github.com/detcd/detcd/linearizability"
+import (
+	"github.com/detcd/detcd/linearizability"
+)
 
 const invariantNotEarly = "no lease ends early"
 
@@ -16,8 +18,8 @@ func (ch *checker) checkNoEarlyExpiry(lt lifetime) *linearizability.Violation {
 		if !ch.grantMatches(r, lt) {
 			continue
 		}
-		if deadline := r.Grant.Asked + ch.bounds.AtLeast(lt.ttl); end < deadline {
-			return ch.violation(lt, invariantNotEarly, "it was requested at %s, so it had to live until %s", linearizability.Clock(r.Grant.Asked), linearizability.Clock(deadline))
+		if deadline := r.Grant.SentAt + ch.bounds.MinTrueDuration(lt.ttl); end < deadline {
+			return ch.violation(lt, invariantNotEarly, "it was requested at %s, so it had to live until %s", linearizability.FormatTime(r.Grant.SentAt), linearizability.FormatTime(deadline))
 		}
 	}
 	return nil
@@ -28,8 +30,8 @@ func (ch *checker) grantMatches(r *Record, lt lifetime) bool {
 	if r.Index > 0 {
 		return ch.isAt(lt.grantPos, r.Index, r.Position)
 	}
-	grantedAt := ch.truth.When(lt.grantPos).Time
-	return r.Grant.Outcome != linearizability.Refused && r.Grant.Asked <= grantedAt && grantedAt <= r.Grant.Until
+	grantedAt := ch.committedLog.AppliedAt(lt.grantPos).Time
+	return r.Grant.Outcome != linearizability.Rejected && r.Grant.SentAt <= grantedAt && grantedAt <= r.Grant.Until
 }
 
 // checkRenewals checks that a lease with an acknowledged renewal existed, and lives for at least
@@ -37,8 +39,8 @@ func (ch *checker) grantMatches(r *Record, lt lifetime) bool {
 // guaranteed to live.
 func (ch *checker) checkRenewals(r *Record) *linearizability.Violation {
 	for _, a := range r.Renewals {
-		v := ch.checkNotFound(r, a.Act)
-		if a.Outcome == linearizability.Answered {
+		v := ch.checkNotFound(r, a.TimedCall)
+		if a.Outcome == linearizability.Succeeded {
 			v = ch.checkSurvives(r.ID, a, a.TTL)
 		}
 		if v != nil {
@@ -51,13 +53,13 @@ func (ch *checker) checkRenewals(r *Record) *linearizability.Violation {
 // checkTimeToLive checks TimeToLive responses. The granted TTL must be right, and the lease must
 // live for the reported time, less one second for rounding.
 func (ch *checker) checkTimeToLive(r *Record) *linearizability.Violation {
-	for _, a := range r.Looks {
-		v := ch.checkNotFound(r, a.Act)
-		if a.Outcome == linearizability.Answered {
+	for _, a := range r.TimeToLives {
+		v := ch.checkNotFound(r, a.TimedCall)
+		if a.Outcome == linearizability.Succeeded {
 			v = ch.checkSurvives(r.ID, a, max(a.Remaining-1, 0))
 			if a.Remaining < 0 || a.Remaining > a.TTL {
-				v = linearizability.Broken(invariantNotEarly, nil, "lease %x was reported at %s to have %d s left of %d s", r.ID, linearizability.Clock(a.Until), a.Remaining, a.TTL).
-					About(subject(r.ID, a.Asked, a.Until))
+				v = linearizability.NewViolation(invariantNotEarly, nil, "lease %x was reported at %s to have %d s left of %d s", r.ID, linearizability.FormatTime(a.Until), a.Remaining, a.TTL).
+					WithSubject(subject(r.ID, a.SentAt, a.Until))
 			}
 		}
 		if v != nil {
@@ -69,13 +71,13 @@ func (ch *checker) checkTimeToLive(r *Record) *linearizability.Violation {
 
 // checkSurvives checks that some lifetime of the lease fits a response: it has that TTL, and lasts
 // the given seconds after the request.
-func (ch *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizability.Violation {
-	deadline := a.Asked + ch.bounds.AtLeast(seconds)
+func (ch *checker) checkSurvives(id int64, a TTLCall, seconds int64) *linearizability.Violation {
+	deadline := a.SentAt + ch.bounds.MinTrueDuration(seconds)
 	var tooShort *lifetime
 	for i := range ch.lifetimes {
 		lt := &ch.lifetimes[i]
 		end := ch.endTime(*lt)
-		if lt.id != id || lt.ttl != a.TTL || ch.truth.When(lt.grantPos).Time > a.Until || end < a.Asked {
+		if lt.id != id || lt.ttl != a.TTL || ch.committedLog.AppliedAt(lt.grantPos).Time > a.Until || end < a.SentAt {
 			continue
 		}
 		if end == Forever || ch.mayBeRevoked(*lt, end) || end >= deadline {
@@ -84,33 +86,33 @@ func (ch *checker) checkSurvives(id int64, a Answer, seconds int64) *linearizabi
 		tooShort = lt
 	}
 	if tooShort == nil {
-		return linearizability.Broken(invariantNotEarly, nil, "lease %x with TTL %d s was reported alive between %s and %s, but did not exist",
-			id, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until)).About(subject(id, a.Asked, a.Until))
+		return linearizability.NewViolation(invariantNotEarly, nil, "lease %x with TTL %d s was reported alive between %s and %s, but did not exist",
+			id, a.TTL, linearizability.FormatTime(a.SentAt), linearizability.FormatTime(a.Until)).WithSubject(subject(id, a.SentAt, a.Until))
 	}
-	return ch.violation(*tooShort, invariantNotEarly, "by the response at %s to a request at %s, it had to live until %s", linearizability.Clock(a.Until),
-		linearizability.Clock(a.Asked), linearizability.Clock(deadline))
+	return ch.violation(*tooShort, invariantNotEarly, "by the response at %s to a request at %s, it had to live until %s", linearizability.FormatTime(a.Until),
+		linearizability.FormatTime(a.SentAt), linearizability.FormatTime(deadline))
 }
 
 // checkNotFound checks that a lease reported as missing was revoked, or had outlived the TTL of its
 // grant and of all renewals acknowledged earlier.
-func (ch *checker) checkNotFound(r *Record, notFound Act) *linearizability.Violation {
-	if notFound.Outcome != linearizability.Refused {
+func (ch *checker) checkNotFound(r *Record, notFound TimedCall) *linearizability.Violation {
+	if notFound.Outcome != linearizability.Rejected {
 		return nil
 	}
-	extensions := []Act{r.Grant}
+	extensions := []TimedCall{r.Grant}
 	for _, a := range r.Renewals {
-		extensions = append(extensions, a.Act)
+		extensions = append(extensions, a.TimedCall)
 	}
 	for _, lt := range ch.lifetimes {
-		if lt.id != r.ID || ch.truth.When(lt.grantPos).Time > notFound.Asked || ch.endTime(lt) <= notFound.Until || !ch.grantMatches(r, lt) ||
+		if lt.id != r.ID || ch.committedLog.AppliedAt(lt.grantPos).Time > notFound.SentAt || ch.endTime(lt) <= notFound.Until || !ch.grantMatches(r, lt) ||
 			ch.revokeRequested(r.ID, notFound.Until) {
 			continue
 		}
 		for _, a := range extensions {
-			deadline := a.Asked + ch.bounds.AtLeast(lt.ttl)
-			if a.Outcome == linearizability.Answered && a.Until < notFound.Asked && notFound.Until < deadline {
+			deadline := a.SentAt + ch.bounds.MinTrueDuration(lt.ttl)
+			if a.Outcome == linearizability.Succeeded && a.Until < notFound.SentAt && notFound.Until < deadline {
 				return ch.violation(lt, invariantNotEarly, "after the grant or renewal at %s it had to live until %s, but was not found at %s",
-					linearizability.Clock(a.Asked), linearizability.Clock(deadline), linearizability.Clock(notFound.Until)).About(subject(r.ID, notFound.Asked, notFound.Until))
+					linearizability.FormatTime(a.SentAt), linearizability.FormatTime(deadline), linearizability.FormatTime(notFound.Until)).WithSubject(subject(r.ID, notFound.SentAt, notFound.Until))
 			}
 		}
 	}
@@ -121,7 +123,7 @@ func (ch *checker) checkNotFound(r *Record, notFound Act) *linearizability.Viola
 func (ch *checker) revokeRequested(id, deadline int64) bool {
 	for _, r := range ch.recordsByID[id] {
 		for _, a := range r.Revokes {
-			if a.Asked <= deadline {
+			if a.SentAt <= deadline {
 				return true
 			}
 		}

@@ -15,10 +15,10 @@ import (
 // Forever is the time of an event that never happens in a run.
 const Forever = math.MaxInt64
 
-// Act is one lease request, timed in true nanoseconds.
-type Act struct {
-	// Asked is when the client sent it.
-	Asked int64
+// TimedCall is one lease request, timed in true nanoseconds.
+type TimedCall struct {
+	// Request is when the client sent it.
+	SentAt int64
 	// Until is when the response arrived. If the outcome is unknown, it is the last time at which
 	// the request may take effect, given forwarding and message delays; or Forever without such a
 	// bound.
@@ -34,23 +34,23 @@ type Act struct {
 // Record is a lease as its holder observed it. Other clients' requests about the lease must also be
 // in some record with its ID.
 type Record struct {
-	Client int
-	ID     int64 // 0 if the server was to choose it, and no response came
-	TTL    int64 // in seconds: as granted, or as requested if no response came
-	Grant  Act
-	Asked  *pb.LeaseGrantRequest // the grant request; nil if the client only queries the lease
+	Client  int
+	ID      int64 // 0 if the server was to choose it, and no response came
+	TTL     int64 // in seconds: as granted, or as requested if no response came
+	Grant   TimedCall
+	Request *pb.LeaseGrantRequest // the grant request; nil if the client only queries the lease
 	// Index and Position are the grant's log position from its response, or 0.
-	Index    uint64
-	Position uint32
-	Renewals []Answer
-	Looks    []Answer // TimeToLive calls
-	Revokes  []Act
+	Index       uint64
+	Position    uint32
+	Renewals    []TTLCall
+	TimeToLives []TTLCall // TimeToLive calls
+	Revokes     []TimedCall
 }
 
-// Answer is a renewal or a TimeToLive call, with its response. Outcome is Refused if the lease was
+// TTLCall is a renewal or a TimeToLive call, with its response. Outcome is Refused if the lease was
 // not found: TTL 0 for a renewal, -1 for TimeToLive.
-type Answer struct {
-	Act
+type TTLCall struct {
+	TimedCall
 	TTL       int64 // in seconds: a renewal's TTL, or TimeToLive's grantedTTL
 	Remaining int64 // in seconds: TimeToLive's TTL
 	Revision  int64 // in the header
@@ -69,27 +69,27 @@ type Bounds struct {
 	// Tenures are the periods with a leader that could commit, in order and without overlap. Each
 	// has one leader and term.
 	Tenures []Tenure
-	// Begun are the times, in order, at which a new leader started its lease timers, or a member
-	// resumed after its clock had stopped. If nil, the checks that need them are skipped.
-	Begun []int64
-	// Led returns when a leader last applied an entry, or 0. A leader with a slow disk learns of a
-	// lease later than other members.
-	Led func(index uint64) int64
-	// LeastTTL is the minimum granted TTL, in seconds.
-	LeastTTL int64
-	// Checkpoint is the interval between lease checkpoints.
-	Checkpoint int64
-	// Promotion is the most that a new leader adds to a remaining TTL: its longest election
-	// timeout.
-	Promotion int64
+	// TimerStarts are the times, in order, at which a new leader started its lease timers, or a
+	// member resumed after its clock had stopped. If nil, the checks that need them are skipped.
+	TimerStarts []int64
+	// LeaderAppliedAt returns when a leader last applied an entry, or 0. A leader with a slow disk
+	// learns of a lease later than other members.
+	LeaderAppliedAt func(index uint64) int64
+	// MinTTL is the minimum granted TTL, in seconds.
+	MinTTL int64
+	// CheckpointInterval is the interval between lease checkpoints.
+	CheckpointInterval int64
+	// PromotionExtension is the most that a new leader adds to a remaining TTL: its longest
+	// election timeout.
+	PromotionExtension int64
 	// Slack is the longest true time, within a tenure, from when an expiry or checkpoint is due
 	// until some member applies it. It covers a tick, a commit, and the leader's limit on
 	// proposals.
 	Slack int64
 	// Now is the end of the run.
 	Now int64
-	// Expired, if set, is called for each expiry that had a deadline, and each late one without.
-	Expired func(hadDeadline bool)
+	// OnExpiry, if set, is called for each expiry that had a deadline, and each late one without.
+	OnExpiry func(hadDeadline bool)
 }
 
 // Tenure is a period [From, To) in which a leader leads, or a client holds a lock.
@@ -97,8 +97,8 @@ type Tenure struct{ From, To int64 }
 
 // Check checks that no lease expires early, that every lease expires, and that responses about
 // leases are accurate. A lease's keys must be deleted with it, in the same revision.
-func Check(t *linearizability.Truth, records []*Record, lists []List, b Bounds) *linearizability.Violation {
-	ch := &checker{truth: t, bounds: b, recordsByID: make(map[int64][]*Record)}
+func Check(t *linearizability.CommittedLog, records []*Record, lists []List, b Bounds) *linearizability.Violation {
+	ch := &checker{committedLog: t, bounds: b, recordsByID: make(map[int64][]*Record)}
 	if v := ch.scanLog(); v != nil {
 		return v
 	}
@@ -134,17 +134,17 @@ type lifetime struct {
 
 // checker holds the log's leases, and the clients' records of them.
 type checker struct {
-	truth       *linearizability.Truth
-	lifetimes   []lifetime // in grant order
-	recordsByID map[int64][]*Record
-	bounds      Bounds
+	committedLog *linearizability.CommittedLog
+	lifetimes    []lifetime // in grant order
+	recordsByID  map[int64][]*Record
+	bounds       Bounds
 }
 
 // scanLog collects the lifetimes, and checks that a revoked lease has no keys left.
 func (ch *checker) scanLog() *linearizability.Violation {
 	leaseOf, keyCount := make(map[string]int64), make(map[int64]int) // of existing keys; by lease
-	for pos, a := range ch.truth.Log() {
-		for _, e := range ch.truth.ChangesOf(pos) {
+	for pos, a := range ch.committedLog.Log() {
+		for _, e := range ch.committedLog.EventsOf(pos) {
 			key := string(e.GetKv().GetKey())
 			if oldLease, exists := leaseOf[key]; exists {
 				keyCount[oldLease]--
@@ -157,14 +157,14 @@ func (ch *checker) scanLog() *linearizability.Violation {
 		}
 		grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke()
 		switch {
-		case ch.truth.Answer(pos) == nil:
+		case ch.committedLog.Response(pos) == nil:
 		case grant != nil:
-			ch.lifetimes = append(ch.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: linearizability.Nowhere})
+			ch.lifetimes = append(ch.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: linearizability.NoPosition})
 		case revoke != nil:
 			ch.recordEnd(pos, revoke.GetID())
 			if n := keyCount[revoke.GetID()]; n > 0 {
-				return linearizability.Broken("a lease takes its keys with it", nil, "lease %x ended in %s, but still holds %d keys",
-					revoke.GetID(), ch.truth.At(pos), n).About(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
+				return linearizability.NewViolation("a lease takes its keys with it", nil, "lease %x ended in %s, but still holds %d keys",
+					revoke.GetID(), ch.committedLog.FormatPosition(pos), n).WithSubject(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
 			}
 		}
 	}
@@ -182,18 +182,18 @@ func (ch *checker) recordEnd(pos int, id int64) {
 
 // endTime returns when the first member applied the end of lt.
 func (ch *checker) endTime(lt lifetime) int64 {
-	if lt.endPos == linearizability.Nowhere {
+	if lt.endPos == linearizability.NoPosition {
 		return Forever
 	}
-	return ch.truth.When(lt.endPos).Time
+	return ch.committedLog.AppliedAt(lt.endPos).Time
 }
 
 // mayBeRevoked reports whether a client may have revoked lt, which ended at the true time end.
 func (ch *checker) mayBeRevoked(lt lifetime, end int64) bool {
 	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Revokes {
-			revokedOther := a.Index > 0 && lt.endPos != linearizability.Nowhere && !ch.isAt(lt.endPos, a.Index, a.Position)
-			if a.Outcome != linearizability.Refused && !revokedOther && a.Asked <= end && end <= a.Until {
+			revokedOther := a.Index > 0 && lt.endPos != linearizability.NoPosition && !ch.isAt(lt.endPos, a.Index, a.Position)
+			if a.Outcome != linearizability.Rejected && !revokedOther && a.SentAt <= end && end <= a.Until {
 				return true
 			}
 		}
@@ -203,15 +203,15 @@ func (ch *checker) mayBeRevoked(lt lifetime, end int64) bool {
 
 // isAt reports whether pos is the log position that a response named.
 func (ch *checker) isAt(pos int, index uint64, position uint32) bool {
-	entry := &ch.truth.Log()[pos]
+	entry := &ch.committedLog.Log()[pos]
 	return entry.Index == index && entry.Position == position
 }
 
 // maxTTL caps TTLs, in seconds, so that no sum overflows.
 const maxTTL = 100_000_000
 
-// AtLeast returns the shortest true time in which a member's clock advances by seconds.
-func (b *Bounds) AtLeast(seconds int64) int64 {
+// MinTrueDuration returns the shortest true time in which a member's clock advances by seconds.
+func (b *Bounds) MinTrueDuration(seconds int64) int64 {
 	return min(seconds, maxTTL) * (1_000_000 - b.Drift) * 1000
 }
 
@@ -223,8 +223,8 @@ func (b *Bounds) maxTrueDuration(d int64) int64 {
 
 func (ch *checker) violation(lt lifetime, invariant, format string, args ...any) *linearizability.Violation {
 	end := min(ch.endTime(lt), ch.bounds.Now)
-	return linearizability.Broken(invariant, nil, "%s: %s", ch.describe(lt), fmt.Sprintf(format, args...)).
-		About(subject(lt.id, ch.truth.When(lt.grantPos).Time, end))
+	return linearizability.NewViolation(invariant, nil, "%s: %s", ch.describe(lt), fmt.Sprintf(format, args...)).
+		WithSubject(subject(lt.id, ch.committedLog.AppliedAt(lt.grantPos).Time, end))
 }
 
 // subject returns the Subject for a lease between two times.
@@ -234,8 +234,8 @@ func subject(id, from, until int64) linearizability.Subject {
 
 func (ch *checker) describe(lt lifetime) string {
 	end := "still exists"
-	if lt.endPos != linearizability.Nowhere {
-		end = "ended in " + ch.truth.At(lt.endPos)
+	if lt.endPos != linearizability.NoPosition {
+		end = "ended in " + ch.committedLog.FormatPosition(lt.endPos)
 	}
-	return fmt.Sprintf("lease %x with TTL %d s, granted in %s, %s", lt.id, lt.ttl, ch.truth.At(lt.grantPos), end)
+	return fmt.Sprintf("lease %x with TTL %d s, granted in %s, %s", lt.id, lt.ttl, ch.committedLog.FormatPosition(lt.grantPos), end)
 }

@@ -1,13 +1,15 @@
 package leases
 
-import "github.com/detcd/detcd/linearizability"
+import (
+	"github.com/detcd/detcd/linearizability"
+)
 
 // leaderAppliedAt returns when a leader last applied the request at pos, which starts its timer.
 func (ch *checker) leaderAppliedAt(pos int) int64 {
-	if ch.bounds.Led == nil {
+	if ch.bounds.LeaderAppliedAt == nil {
 		return 0
 	}
-	return ch.bounds.Led(ch.truth.Log()[pos].Index)
+	return ch.bounds.LeaderAppliedAt(ch.committedLog.Log()[pos].Index)
 }
 
 // checkTTLDecreases checks that a reported remaining TTL is at most the TTL minus the time since
@@ -15,35 +17,35 @@ func (ch *checker) leaderAppliedAt(pos int) int64 {
 // may be rounded up. Zero is always valid, as an expired lease exists until its revocation commits.
 func (ch *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 	const second = 1_000_000_000
-	if ch.bounds.Begun == nil {
+	if ch.bounds.TimerStarts == nil {
 		return nil
 	}
-	for _, a := range r.Looks {
-		if a.Outcome != linearizability.Answered || a.TTL >= maxTTL || a.Remaining == 0 {
+	for _, a := range r.TimeToLives {
+		if a.Outcome != linearizability.Succeeded || a.TTL >= maxTTL || a.Remaining == 0 {
 			continue
 		}
 		timerStart, extension := int64(0), int64(0)
 		for _, lt := range ch.lifetimes {
-			if startedAt := ch.truth.When(lt.grantPos).Time; lt.id == r.ID && startedAt <= a.Until {
+			if startedAt := ch.committedLog.AppliedAt(lt.grantPos).Time; lt.id == r.ID && startedAt <= a.Until {
 				timerStart = max(timerStart, startedAt, min(ch.leaderAppliedAt(lt.grantPos), a.Until))
 			}
 		}
 		for _, record := range ch.recordsByID[r.ID] {
 			for _, renewal := range record.Renewals {
-				if renewal.Outcome != linearizability.Refused && renewal.Asked <= a.Until {
+				if renewal.Outcome != linearizability.Rejected && renewal.SentAt <= a.Until {
 					timerStart = max(timerStart, min(renewal.Until, a.Until))
 				}
 			}
 		}
-		for _, startedAt := range ch.bounds.Begun {
+		for _, startedAt := range ch.bounds.TimerStarts {
 			if startedAt >= timerStart && startedAt <= a.Until { // even in the turn that applied the grant
-				timerStart, extension = startedAt, ch.bounds.Promotion
+				timerStart, extension = startedAt, ch.bounds.PromotionExtension
 			}
 		}
-		elapsed := max(0, a.Asked-timerStart) / 1_000_000 * (1_000_000 - ch.bounds.Drift)
+		elapsed := max(0, a.SentAt-timerStart) / 1_000_000 * (1_000_000 - ch.bounds.Drift)
 		if maxRemaining := a.TTL*second + extension - elapsed; (a.Remaining-1)*second > maxRemaining {
-			return linearizability.Broken("a lease's time runs out", nil, "lease %x with TTL %d s was reported between %s and %s to have %d s left, but was not renewed since %s",
-				r.ID, a.TTL, linearizability.Clock(a.Asked), linearizability.Clock(a.Until), a.Remaining, linearizability.Clock(timerStart)).About(subject(r.ID, timerStart, a.Until))
+			return linearizability.NewViolation("a lease's time runs out", nil, "lease %x with TTL %d s was reported between %s and %s to have %d s left, but was not renewed since %s",
+				r.ID, a.TTL, linearizability.FormatTime(a.SentAt), linearizability.FormatTime(a.Until), a.Remaining, linearizability.FormatTime(timerStart)).WithSubject(subject(r.ID, timerStart, a.Until))
 		}
 	}
 	return nil

@@ -41,34 +41,34 @@ func (ch *checker) checkReportedState(records []*Record, lists []List) *lineariz
 	var claims []*claim
 	for _, list := range lists {
 		ids := slices.Sorted(slices.Values(list.IDs))
-		claims = append(claims, &claim{from: ch.truth.Known(list.Call), to: ch.truth.Known(list.Return), revision: list.Revision,
+		claims = append(claims, &claim{from: ch.committedLog.AppliedByStamp(list.Call), to: ch.committedLog.AppliedByStamp(list.Return), revision: list.Revision,
 			holds: func(ls *leaseState) bool {
 				return len(ids) == len(ls.keys) && slices.Equal(ids, slices.Sorted(maps.Keys(ls.keys)))
 			},
 			violation: func() *linearizability.Violation {
-				return linearizability.Broken("all leases are listed", nil, "client %d received at %s, as of revision %d, the lease list %x; no state since %s matches it",
-					list.Client, linearizability.Clock(list.Return), list.Revision, ids, linearizability.Clock(list.Call)).
-					About(linearizability.Subject{Clients: []int{list.Client}, From: list.Call, Until: list.Return})
+				return linearizability.NewViolation("all leases are listed", nil, "client %d received at %s, as of revision %d, the lease list %x; no state since %s matches it",
+					list.Client, linearizability.FormatTime(list.Return), list.Revision, ids, linearizability.FormatTime(list.Call)).
+					WithSubject(linearizability.Subject{Clients: []int{list.Client}, From: list.Call, Until: list.Return})
 			}})
 	}
 	for _, r := range records {
-		for _, a := range slices.Concat(r.Renewals, r.Looks) {
-			if a.Outcome == linearizability.Answered {
+		for _, a := range slices.Concat(r.Renewals, r.TimeToLives) {
+			if a.Outcome == linearizability.Succeeded {
 				claims = append(claims, ch.aliveClaim(r.ID, a))
 			}
 		}
-		for _, a := range r.Looks {
-			if !a.WithKeys || a.Outcome != linearizability.Answered {
+		for _, a := range r.TimeToLives {
+			if !a.WithKeys || a.Outcome != linearizability.Succeeded {
 				continue
 			}
-			claims = append(claims, &claim{from: ch.truth.Known(a.Call), to: ch.truth.Known(a.Return), revision: a.Revision,
+			claims = append(claims, &claim{from: ch.committedLog.AppliedByStamp(a.Call), to: ch.committedLog.AppliedByStamp(a.Return), revision: a.Revision,
 				holds: func(ls *leaseState) bool {
 					attached, exists := ls.keys[r.ID]
 					return exists && slices.Equal(slices.Sorted(maps.Keys(attached)), slices.Sorted(slices.Values(a.Keys)))
 				},
 				violation: func() *linearizability.Violation {
-					return linearizability.Broken("a lease's keys are told", nil, "a response at %s, as of revision %d, reported that lease %x has the keys %q; no state since %s matches it",
-						linearizability.Clock(a.Return), a.Revision, r.ID, a.Keys, linearizability.Clock(a.Call)).About(subject(r.ID, a.Asked, a.Until))
+					return linearizability.NewViolation("a lease's keys are told", nil, "a response at %s, as of revision %d, reported that lease %x has the keys %q; no state since %s matches it",
+						linearizability.FormatTime(a.Return), a.Revision, r.ID, a.Keys, linearizability.FormatTime(a.Call)).WithSubject(subject(r.ID, a.SentAt, a.Until))
 				}})
 		}
 	}
@@ -78,16 +78,16 @@ func (ch *checker) checkReportedState(records []*Record, lists []List) *lineariz
 // aliveClaim returns the claim that a lease existed at the response's header revision, or later.
 // Otherwise a client could find the lease's keys deleted at an older revision, and blame another
 // client.
-func (ch *checker) aliveClaim(id int64, a Answer) *claim {
+func (ch *checker) aliveClaim(id int64, a TTLCall) *claim {
 	from := 0
-	if pos := ch.truth.PlaceOf(a.Revision); pos != linearizability.Nowhere {
+	if pos := ch.committedLog.PositionOf(a.Revision); pos != linearizability.NoPosition {
 		from = pos + 1
 	}
-	return &claim{from: from, to: ch.truth.KnownBy(a.Until), revision: a.Revision, orLater: true,
+	return &claim{from: from, to: ch.committedLog.AppliedByTime(a.Until), revision: a.Revision, orLater: true,
 		holds: func(ls *leaseState) bool { return ls.keys[id] != nil },
 		violation: func() *linearizability.Violation {
-			return linearizability.Broken("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
-				linearizability.Clock(a.Until), a.Revision, id).About(subject(id, a.Asked, a.Until))
+			return linearizability.NewViolation("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
+				linearizability.FormatTime(a.Until), a.Revision, id).WithSubject(subject(id, a.SentAt, a.Until))
 		}}
 }
 
@@ -105,30 +105,30 @@ func (ch *checker) checkClaims(claims []*claim) *linearizability.Violation {
 		}
 		for i := 0; i < len(active); i++ {
 			switch c := active[i]; {
-			case (c.revision == ch.truth.RevisionOf(state) || c.orLater) && c.holds(ls):
+			case (c.revision == ch.committedLog.RevisionOf(state) || c.orLater) && c.holds(ls):
 				active = slices.Delete(active, i, i+1)
 				i--
 			case c.to <= state:
 				return c.violation()
 			}
 		}
-		if state == len(ch.truth.Log()) {
+		if state == len(ch.committedLog.Log()) {
 			return nil
 		}
-		ls.apply(ch.truth, state)
+		ls.apply(ch.committedLog, state)
 	}
 }
 
 // apply applies the request at pos.
-func (ls *leaseState) apply(t *linearizability.Truth, pos int) {
+func (ls *leaseState) apply(t *linearizability.CommittedLog, pos int) {
 	request := t.Log()[pos].Request
-	if t.Answer(pos) == nil {
+	if t.Response(pos) == nil {
 		return
 	}
 	if grant := request.GetLeaseGrant(); grant != nil {
 		ls.keys[grant.GetID()] = make(map[string]bool)
 	}
-	for _, e := range t.ChangesOf(pos) {
+	for _, e := range t.EventsOf(pos) {
 		key, lease := string(e.GetKv().GetKey()), e.GetKv().GetLease()
 		delete(ls.keys[ls.leaseByKey[key]], key)
 		delete(ls.leaseByKey, key)

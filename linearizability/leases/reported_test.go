@@ -11,15 +11,15 @@ import (
 )
 
 // Lease 7 holds k from 4.1 s on, and l from 4.2 s on, when there is lease 8 as well; k goes over to that at 4.4 s. There are ten stamps in a tenth.
-func toldLog() (*Truth, Bounds) {
-	log, when := Timed(At(40, &pb.LeaseGrantRequest{ID: 7, TTL: 10}), At(41, Leased("k", 7)), At(42, Leased("l", 7)),
-		At(43, &pb.LeaseGrantRequest{ID: 8, TTL: 10}), At(44, Leased("k", 8)), At(50, &pb.LeaseRevokeRequest{ID: 7}))
-	return NewTruth(log, when), Bounds{Slack: Second, Now: 60 * Tenth}
+func toldLog() (*CommittedLog, Bounds) {
+	log, when := NewTimedLog(At(40, &pb.LeaseGrantRequest{ID: 7, TTL: 10}), At(41, LeasedPut("k", 7)), At(42, LeasedPut("l", 7)),
+		At(43, &pb.LeaseGrantRequest{ID: 8, TTL: 10}), At(44, LeasedPut("k", 8)), At(50, &pb.LeaseRevokeRequest{ID: 7}))
+	return NewCommittedLog(log, when), Bounds{Slack: Second, Now: 60 * Tenth}
 }
 
 func TestListsNameAllLeases(t *testing.T) {
 	const all = "all leases are listed"
-	truth, bounds := toldLog()
+	committedLog, bounds := toldLog()
 	for _, c := range []struct {
 		name string
 		list List
@@ -35,15 +35,15 @@ func TestListsNameAllLeases(t *testing.T) {
 		{"of another revision", List{Call: 415, Return: 445, Revision: 2, IDs: []int64{7, 8}}, all},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			revoked := &Record{ID: 7, Revokes: []Act{act(Answered, 49, 50)}}
-			Verdict(t, Check(truth, []*Record{revoked}, []List{c.list}, bounds), c.want)
+			revoked := &Record{ID: 7, Revokes: []TimedCall{act(Succeeded, 49, 50)}}
+			WantViolation(t, Check(committedLog, []*Record{revoked}, []List{c.list}, bounds), c.want)
 		})
 	}
 }
 
-func TestALeasesKeysAreTold(t *testing.T) {
+func TestTimeToLiveReportsKeys(t *testing.T) {
 	const told = "a lease's keys are told"
-	truth, bounds := toldLog()
+	committedLog, bounds := toldLog()
 	for _, c := range []struct {
 		name     string
 		keys     []string
@@ -59,17 +59,17 @@ func TestALeasesKeysAreTold(t *testing.T) {
 		{"one twice", []string{"l", "l"}, 3, 425, told},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			look := Answer{Act: act(Answered, int64(c.call)/10, int64(c.call)/10+1), TTL: 10, Remaining: 9, WithKeys: true, Keys: c.keys,
+			look := TTLCall{TimedCall: act(Succeeded, int64(c.call)/10, int64(c.call)/10+1), TTL: 10, Remaining: 9, WithKeys: true, Keys: c.keys,
 				Call: c.call, Return: c.call + 4, Revision: c.revision}
-			record := &Record{ID: 7, Looks: []Answer{look}, Revokes: []Act{act(Answered, 49, 50)}}
-			Verdict(t, Check(truth, []*Record{record}, nil, bounds), c.want)
+			record := &Record{ID: 7, TimeToLives: []TTLCall{look}, Revokes: []TimedCall{act(Succeeded, 49, 50)}}
+			WantViolation(t, Check(committedLog, []*Record{record}, nil, bounds), c.want)
 		})
 	}
 }
 
-func TestWhoIsToldThatALeaseLivesIsToldWhen(t *testing.T) {
+func TestLiveLeaseResponseHasRevision(t *testing.T) {
 	const when = "a lease that is said to live did so at the revision told"
-	truth, bounds := toldLog() // lease 7 ends with revision 5
+	committedLog, bounds := toldLog() // lease 7 ends with revision 5
 	for _, c := range []struct {
 		name     string
 		until    int64
@@ -81,18 +81,18 @@ func TestWhoIsToldThatALeaseLivesIsToldWhen(t *testing.T) {
 		{"as of its end", 55, 5, when},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			answer := Answer{Act: act(Answered, 44, c.until), TTL: 10, Remaining: 9, Revision: c.revision}
-			revoke := []Act{act(Answered, 49, 50)}
-			Verdict(t, Check(truth, []*Record{{ID: 7, Renewals: []Answer{answer}, Revokes: revoke}}, nil, bounds), c.want)
-			Verdict(t, Check(truth, []*Record{{ID: 7, Looks: []Answer{answer}, Revokes: revoke}}, nil, bounds), c.want)
+			answer := TTLCall{TimedCall: act(Succeeded, 44, c.until), TTL: 10, Remaining: 9, Revision: c.revision}
+			revoke := []TimedCall{act(Succeeded, 49, 50)}
+			WantViolation(t, Check(committedLog, []*Record{{ID: 7, Renewals: []TTLCall{answer}, Revokes: revoke}}, nil, bounds), c.want)
+			WantViolation(t, Check(committedLog, []*Record{{ID: 7, TimeToLives: []TTLCall{answer}, Revokes: revoke}}, nil, bounds), c.want)
 		})
 	}
 }
 
 func TestALeaseIsGrantedAsAsked(t *testing.T) {
 	const as = "a lease is granted as asked"
-	truth, bounds := toldLog()
-	bounds.LeastTTL = 2
+	committedLog, bounds := toldLog()
+	bounds.MinTTL = 2
 	for _, c := range []struct {
 		name    string
 		asked   *pb.LeaseGrantRequest
@@ -108,9 +108,9 @@ func TestALeaseIsGrantedAsAsked(t *testing.T) {
 		{"with a negative one", &pb.LeaseGrantRequest{TTL: 10}, -7, 10, as},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			record := &Record{ID: c.id, TTL: c.ttl, Asked: c.asked, Grant: act(Answered, 39, 41), Revokes: []Act{act(Answered, 49, 50)}}
-			other := &Record{ID: 7, Revokes: []Act{act(Answered, 49, 50)}}
-			Verdict(t, Check(truth, []*Record{record, other}, nil, bounds), c.want)
+			record := &Record{ID: c.id, TTL: c.ttl, Request: c.asked, Grant: act(Succeeded, 39, 41), Revokes: []TimedCall{act(Succeeded, 49, 50)}}
+			other := &Record{ID: 7, Revokes: []TimedCall{act(Succeeded, 49, 50)}}
+			WantViolation(t, Check(committedLog, []*Record{record, other}, nil, bounds), c.want)
 		})
 	}
 }
@@ -120,7 +120,7 @@ func TestALeasesTimeRunsOut(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		remaining int64 // of 10 s, at 9 s
-		renewed   []Answer
+		renewed   []TTLCall
 		begun     []int64
 		led       int64
 		want      string
@@ -129,9 +129,9 @@ func TestALeasesTimeRunsOut(t *testing.T) {
 		{"rounded up", 6, nil, nil, 0, ""},
 		{"none", 0, nil, nil, 0, ""},
 		{"all of it", 10, nil, nil, 0, runsOut},
-		{"all of it, as it was renewed", 10, answers(10, act(Answered, 85, 86)), nil, 0, ""},
-		{"all of it, as it was renewed long ago", 10, answers(10, act(Answered, 55, 56)), nil, 0, runsOut},
-		{"all of it, as it was not renewed", 10, answers(10, act(Refused, 89, 90)), nil, 0, runsOut},
+		{"all of it, as it was renewed", 10, answers(10, act(Succeeded, 85, 86)), nil, 0, ""},
+		{"all of it, as it was renewed long ago", 10, answers(10, act(Succeeded, 55, 56)), nil, 0, runsOut},
+		{"all of it, as it was not renewed", 10, answers(10, act(Rejected, 89, 90)), nil, 0, runsOut},
 		{"all of it, with a new leader", 10, nil, []int64{85 * Tenth}, 0, ""},
 		{"all of it, with a leader that was new long ago", 10, nil, []int64{30 * Tenth}, 0, runsOut},
 		{"all of it, as the leader had just heard of it", 10, nil, nil, 88 * Tenth, ""},
@@ -139,10 +139,10 @@ func TestALeasesTimeRunsOut(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			// It is revoked at 9 s, so it does not matter when it ends.
-			l := &leaseCase{ended: 91, ttl: 10, bounds: Bounds{Drift: 30_000, Slack: Second, Begun: append([]int64{0}, c.begun...), Led: func(uint64) int64 { return c.led }, Now: 100 * Tenth}, record: &Record{ID: 7, TTL: 10,
-				Grant: act(Answered, 35, 45), Index: 40, Renewals: c.renewed, Revokes: []Act{lost(89)}, Looks: answers(10, act(Answered, 90, 91))}}
-			l.record.Looks[0].Remaining = c.remaining
-			Verdict(t, l.check(), c.want)
+			l := &leaseCase{ended: 91, ttl: 10, bounds: Bounds{Drift: 30_000, Slack: Second, TimerStarts: append([]int64{0}, c.begun...), LeaderAppliedAt: func(uint64) int64 { return c.led }, Now: 100 * Tenth}, record: &Record{ID: 7, TTL: 10,
+				Grant: act(Succeeded, 35, 45), Index: 40, Renewals: c.renewed, Revokes: []TimedCall{lost(89)}, TimeToLives: answers(10, act(Succeeded, 90, 91))}}
+			l.record.TimeToLives[0].Remaining = c.remaining
+			WantViolation(t, l.check(), c.want)
 		})
 	}
 }
@@ -150,9 +150,9 @@ func TestALeasesTimeRunsOut(t *testing.T) {
 // A lease whose end can't be committed is there for longer than its time.
 func TestNothingIsLeftOfALeaseThatIsOverdue(t *testing.T) {
 	for remaining, want := range []string{"", "a lease's time runs out"} {
-		l := &leaseCase{ended: 171, ttl: 10, bounds: Bounds{Slack: Second, Begun: []int64{0}, Now: 180 * Tenth}, record: &Record{ID: 7, TTL: 10,
-			Grant: act(Answered, 35, 45), Index: 40, Revokes: []Act{lost(169)}, Looks: answers(10, act(Answered, 169, 170))}}
-		l.record.Looks[0].Remaining = int64(remaining)
-		Verdict(t, l.check(), want)
+		l := &leaseCase{ended: 171, ttl: 10, bounds: Bounds{Slack: Second, TimerStarts: []int64{0}, Now: 180 * Tenth}, record: &Record{ID: 7, TTL: 10,
+			Grant: act(Succeeded, 35, 45), Index: 40, Revokes: []TimedCall{lost(169)}, TimeToLives: answers(10, act(Succeeded, 169, 170))}}
+		l.record.TimeToLives[0].Remaining = int64(remaining)
+		WantViolation(t, l.check(), want)
 	}
 }

@@ -44,17 +44,17 @@ type ElectionRecord struct {
 }
 
 // ObserveRecord is one Observe stream, as its client received it. Call is the stamp of the request,
-// and Told the responses in order.
+// and Responses the responses in order.
 type ObserveRecord struct {
-	Client int
-	Name   []byte
-	Call   uint64
-	Told   []LeaderTold
-	Live   bool // the stream was open when the run ended
+	Client    int
+	Name      []byte
+	Call      uint64
+	Responses []ObserveResponse
+	Live      bool // the stream was open when the run ended
 }
 
-// LeaderTold is one Observe response.
-type LeaderTold struct {
+// ObserveResponse is one Observe response.
+type ObserveResponse struct {
 	Stamp uint64
 	KV    *mvccpb.KeyValue
 }
@@ -67,7 +67,7 @@ type LeaderTold struct {
 //   - A Leader response is true at some time between call and response.
 //   - Observers receive the leaders and their values in order, once each, and nothing else. They
 //     may miss one only because of a compaction.
-func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers []*ObserveRecord) *linearizability.Violation {
+func CheckElections(t *linearizability.CommittedLog, calls []*ElectionRecord, observers []*ObserveRecord) *linearizability.Violation {
 	queues := make(map[string]*queue)
 	cachedQueue := func(name []byte) *queue {
 		q := queues[string(name)]
@@ -78,13 +78,13 @@ func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers
 		return q
 	}
 	for _, c := range calls {
-		if problem := c.findError(cachedQueue(c.Name), t.Known(c.Call), t.Known(c.Return)); problem != "" {
-			return linearizability.Broken("election", nil, "%s: %s", c, problem).About(c.subject())
+		if problem := c.findError(cachedQueue(c.Name), t.AppliedByStamp(c.Call), t.AppliedByStamp(c.Return)); problem != "" {
+			return linearizability.NewViolation("election", nil, "%s: %s", c, problem).WithSubject(c.subject())
 		}
 	}
 	for _, o := range observers {
 		if problem := o.findError(t, cachedQueue(o.Name)); problem != "" {
-			return linearizability.Broken("election: observe", nil, "%s: %s", o, problem).About(o.subject())
+			return linearizability.NewViolation("election: observe", nil, "%s: %s", o, problem).WithSubject(o.subject())
 		}
 	}
 	return nil
@@ -92,16 +92,16 @@ func CheckElections(t *linearizability.Truth, calls []*ElectionRecord, observers
 
 // CheckObserversCaughtUp checks that every open observer has received the last leader and its
 // value. Call it at the end of a run, long enough after the faults have healed.
-func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord) *linearizability.Violation {
+func CheckObserversCaughtUp(t *linearizability.CommittedLog, observers []*ObserveRecord) *linearizability.Violation {
 	for _, o := range observers {
 		q := buildQueue(t, o.Name)
 		n := len(q.ownerships)
-		if !o.Live || n == 0 || q.ownerships[n-1].to != linearizability.Nowhere {
+		if !o.Live || n == 0 || q.ownerships[n-1].to != linearizability.NoPosition {
 			continue
 		}
-		if want := q.ownerships[n-1].kv; len(o.Told) == 0 || !proto.Equal(o.Told[len(o.Told)-1].KV, want) {
-			return linearizability.Broken("election: observe", nil, "%s: it has not received the last leader: %s", o, linearizability.Text(want)).
-				About(o.subject()).About(linearizability.Subject{Revisions: []int64{want.GetModRevision()}})
+		if want := q.ownerships[n-1].kv; len(o.Responses) == 0 || !proto.Equal(o.Responses[len(o.Responses)-1].KV, want) {
+			return linearizability.NewViolation("election: observe", nil, "%s: it has not received the last leader: %s", o, linearizability.FormatMessage(want)).
+				WithSubject(o.subject()).WithSubject(linearizability.Subject{Revisions: []int64{want.GetModRevision()}})
 		}
 	}
 	return nil
@@ -111,11 +111,11 @@ func CheckObserversCaughtUp(t *linearizability.Truth, observers []*ObserveRecord
 func (r *ElectionRecord) findError(q *queue, from, to int) string {
 	switch {
 	case r.Outcome == linearizability.Unknown:
-	case r.Kind == Campaign && r.Outcome == linearizability.Answered:
+	case r.Kind == Campaign && r.Outcome == linearizability.Succeeded:
 		if !q.wasOwner(r.Key, r.Revision, from, to) {
 			return "its key was never the leader between call and response"
 		}
-	case r.Kind == Proclaim && r.Outcome == linearizability.Answered:
+	case r.Kind == Proclaim && r.Outcome == linearizability.Succeeded:
 		for _, own := range q.ownerships {
 			if own.from > from && own.from <= to && r.matchesLeaderKey(own.kv) && bytes.Equal(own.kv.GetValue(), r.Value) {
 				return ""
@@ -124,9 +124,9 @@ func (r *ElectionRecord) findError(q *queue, from, to int) string {
 		return "the leader's value was not set to it between call and response"
 	case r.Kind == Proclaim && !q.wasAbsent(r.Key, r.Revision, from, to):
 		return "it was rejected, but its key existed throughout the call"
-	case r.Kind == Resign && r.Outcome == linearizability.Answered && !q.wasAbsent(r.Key, r.Revision, from, to):
+	case r.Kind == Resign && r.Outcome == linearizability.Succeeded && !q.wasAbsent(r.Key, r.Revision, from, to):
 		return "its key existed throughout the call"
-	case r.Kind == Leader && r.Outcome == linearizability.Answered:
+	case r.Kind == Leader && r.Outcome == linearizability.Succeeded:
 		for _, own := range q.ownerships {
 			if own.overlaps(from, to) && proto.Equal(own.kv, r.KV) {
 				return ""
@@ -145,21 +145,21 @@ func (r *ElectionRecord) matchesLeaderKey(kv *mvccpb.KeyValue) bool {
 
 // findError describes an error in an observer's responses, or returns "". The observer must receive
 // the leaders since its call in order, and may miss one only because of a compaction.
-func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
-	next, first := 0, t.Known(o.Call)
+func (o *ObserveRecord) findError(t *linearizability.CommittedLog, q *queue) string {
+	next, first := 0, t.AppliedByStamp(o.Call)
 	for next < len(q.ownerships) && q.ownerships[next].to <= first {
 		next++
 	}
-	for i, received := range o.Told {
+	for i, received := range o.Responses {
 		match := next
 		for match < len(q.ownerships) && !proto.Equal(q.ownerships[match].kv, received.KV) {
 			match++
 		}
-		if match == len(q.ownerships) || q.ownerships[match].from > t.Known(received.Stamp) {
-			return fmt.Sprintf("response %d at %s matches no leader since the previous response: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(received.KV))
+		if match == len(q.ownerships) || q.ownerships[match].from > t.AppliedByStamp(received.Stamp) {
+			return fmt.Sprintf("response %d at %s matches no leader since the previous response: %s", i, linearizability.FormatTime(received.Stamp), linearizability.FormatMessage(received.KV))
 		}
-		if i > 0 && match > next && !t.CompactedBy(o.Told[i-1].KV.GetModRevision()+1, received.Stamp) {
-			return fmt.Sprintf("response %d at %s skips an earlier leader or value: %s", i, linearizability.Clock(received.Stamp), linearizability.Text(q.ownerships[next].kv))
+		if i > 0 && match > next && !t.CompactedBy(o.Responses[i-1].KV.GetModRevision()+1, received.Stamp) {
+			return fmt.Sprintf("response %d at %s skips an earlier leader or value: %s", i, linearizability.FormatTime(received.Stamp), linearizability.FormatMessage(q.ownerships[next].kv))
 		}
 		next = match + 1
 	}
@@ -167,7 +167,7 @@ func (o *ObserveRecord) findError(t *linearizability.Truth, q *queue) string {
 }
 
 func (r *ElectionRecord) String() string {
-	text := fmt.Sprintf("%v of client %d in %q, from %s to %s", r.Kind, r.Client, r.Name, linearizability.Clock(r.Call), linearizability.Clock(r.Return))
+	text := fmt.Sprintf("%v of client %d in %q, from %s to %s", r.Kind, r.Client, r.Name, linearizability.FormatTime(r.Call), linearizability.FormatTime(r.Return))
 	if len(r.Key) > 0 {
 		text += fmt.Sprintf(", key %q of revision %d", r.Key, r.Revision)
 	}
@@ -175,7 +175,7 @@ func (r *ElectionRecord) String() string {
 		text += fmt.Sprintf(", value %q", r.Value)
 	}
 	if r.KV != nil {
-		text += ", reported leader " + linearizability.Text(r.KV)
+		text += ", reported leader " + linearizability.FormatMessage(r.KV)
 	}
 	return text + ", " + r.Outcome.String()
 }
@@ -191,7 +191,7 @@ func queueRange(name []byte) linearizability.Range {
 }
 
 func (o *ObserveRecord) String() string {
-	return fmt.Sprintf("observer of client %d in %q, from %s", o.Client, o.Name, linearizability.Clock(o.Call))
+	return fmt.Sprintf("observer of client %d in %q, from %s", o.Client, o.Name, linearizability.FormatTime(o.Call))
 }
 
 func (o *ObserveRecord) subject() linearizability.Subject {

@@ -17,11 +17,11 @@ type fence struct {
 }
 
 // findFences returns the log's fences that wrote something, in order.
-func findFences(t *linearizability.Truth) (fences []fence) {
+func findFences(t *linearizability.CommittedLog) (fences []fence) {
 	createRevisions := make(map[string]int64) // of existing keys
 	for pos, a := range t.Log() {
-		changes := t.ChangesOf(pos)
-		if resp, ok := t.Answer(pos).(*pb.TxnResponse); ok && resp.GetSucceeded() && len(changes) > 0 {
+		changes := t.EventsOf(pos)
+		if resp, ok := t.Response(pos).(*pb.TxnResponse); ok && resp.GetSucceeded() && len(changes) > 0 {
 			for _, key := range keysRequiredToExist(a.Request.GetTxn()) {
 				fences = append(fences, fence{pos: pos, key: key, createRevision: createRevisions[string(key)]})
 			}

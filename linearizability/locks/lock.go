@@ -22,9 +22,9 @@ type Record struct {
 	Lease *leases.Record
 
 	Call, Return uint64 // stamps
-	// Asked is the true time of the call. Over is when the client got a response or stopped
+	// SentAt is the true time of the call. EndedAt is when the client got a response or stopped
 	// waiting, or leases.Forever if it still waits.
-	Asked, Over int64
+	SentAt, EndedAt int64
 	// Outcome is Refused if the response reported the key as lost. It is Unknown without a
 	// response, or after another error.
 	Outcome  linearizability.Outcome
@@ -38,7 +38,7 @@ type Record struct {
 // Check checks mutual exclusion, fencing, and that every queue key was requested. The records must
 // include all calls, even those without a response. No other keys may be under a lock's name, and
 // clients may use its keys only in transaction compares.
-func Check(t *linearizability.Truth, locks []*Record, b leases.Bounds) *linearizability.Violation {
+func Check(t *linearizability.CommittedLog, locks []*Record, b leases.Bounds) *linearizability.Violation {
 	byName, names := groupByName(locks)
 	fences := findFences(t)
 	for _, name := range names {
@@ -79,8 +79,8 @@ func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Vio
 		for j, other := range locks[:i] {
 			from, to := max(held[i].From, held[j].From), min(held[i].To, held[j].To)
 			if from < to && !bytes.Equal(l.Key, other.Key) {
-				return linearizability.Broken("one holder of a lock", nil, "between %s and %s there are two holders:\n  %s\n  %s", linearizability.Clock(from), linearizability.Clock(to), other, l).
-					About(other.subject()).About(l.subject())
+				return linearizability.NewViolation("one holder of a lock", nil, "between %s and %s there are two holders:\n  %s\n  %s", linearizability.FormatTime(from), linearizability.FormatTime(to), other, l).
+					WithSubject(other.subject()).WithSubject(l.subject())
 			}
 		}
 	}
@@ -92,28 +92,28 @@ func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Vio
 // learns of its loss, or when the lease may have expired. The TTL counts from the request of the
 // last renewal that was acknowledged in time.
 func (r *Record) heldInterval(b leases.Bounds) leases.Tenure {
-	if r.Outcome != linearizability.Answered || r.Lease == nil {
+	if r.Outcome != linearizability.Succeeded || r.Lease == nil {
 		return leases.Tenure{}
 	}
-	acks := []leases.Act{r.Lease.Grant}
+	acks := []leases.TimedCall{r.Lease.Grant}
 	for _, a := range r.Lease.Renewals {
-		if a.Outcome == linearizability.Answered {
-			acks = append(acks, a.Act)
+		if a.Outcome == linearizability.Succeeded {
+			acks = append(acks, a.TimedCall)
 		}
 	}
-	slices.SortStableFunc(acks, func(x, y leases.Act) int { return cmp.Compare(x.Until, y.Until) })
+	slices.SortStableFunc(acks, func(x, y leases.TimedCall) int { return cmp.Compare(x.Until, y.Until) })
 	validUntil := int64(0)
 	for i, a := range acks {
 		if i == 0 || a.Until < validUntil {
-			validUntil = max(validUntil, a.Asked+b.AtLeast(r.Lease.TTL))
+			validUntil = max(validUntil, a.SentAt+b.MinTrueDuration(r.Lease.TTL))
 		}
 	}
 	to := min(r.Until, validUntil)
 	for _, a := range r.Lease.Revokes {
-		to = min(to, a.Asked)
+		to = min(to, a.SentAt)
 	}
 	for _, a := range r.Lease.Renewals {
-		if a.Outcome == linearizability.Refused {
+		if a.Outcome == linearizability.Rejected {
 			to = min(to, a.Until)
 		}
 	}
@@ -122,23 +122,23 @@ func (r *Record) heldInterval(b leases.Bounds) leases.Tenure {
 
 // checkGrantOrder checks that a granted key was the oldest in its queue at some time between call
 // and response, and that the fencing revision is its own.
-func checkGrantOrder(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+func checkGrantOrder(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
-		if l.Outcome == linearizability.Answered && !q.wasOwner(l.Key, l.Revision, t.Known(l.Call), t.Known(l.Return)) {
-			return linearizability.Broken("a lock is granted in turn", nil, "its key was never the oldest between call and response:\n  %s%s", l, q.describe(t, t.Known(l.Call), t.Known(l.Return))).
-				About(l.subject())
+		if l.Outcome == linearizability.Succeeded && !q.wasOwner(l.Key, l.Revision, t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return)) {
+			return linearizability.NewViolation("a lock is granted in turn", nil, "its key was never the oldest between call and response:\n  %s%s", l, q.describe(t, t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return))).
+				WithSubject(l.subject())
 		}
 	}
 	return nil
 }
 
 // checkKeysRequested checks that some call accounts for each queue key.
-func checkKeysRequested(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+func checkKeysRequested(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
 		pos := lt.from - 1
-		if !slices.ContainsFunc(locks, func(l *Record) bool { return l.Call < t.When(pos).Stamp && l.mayHaveCreated(lt) }) {
-			return linearizability.Broken("a lock is granted in turn", nil, "no call accounts for the key %q in %s", lt.key, t.At(pos)).
-				About(lt.subject(t.Log()[pos].Index))
+		if !slices.ContainsFunc(locks, func(l *Record) bool { return l.Call < t.AppliedAt(pos).Stamp && l.mayHaveCreated(lt) }) {
+			return linearizability.NewViolation("a lock is granted in turn", nil, "no call accounts for the key %q in %s", lt.key, t.FormatPosition(pos)).
+				WithSubject(lt.subject(t.Log()[pos].Index))
 		}
 	}
 	return nil
@@ -155,7 +155,7 @@ func (r *Record) mayHaveCreated(lt keyLifetime) bool {
 
 // checkFencing checks that once a holder's fenced transaction succeeds, none of an earlier holder
 // does. A fenced transaction compares the create revision of its lock key.
-func checkFencing(t *linearizability.Truth, fences []fence, name string) *linearizability.Violation {
+func checkFencing(t *linearizability.CommittedLog, fences []fence, name string) *linearizability.Violation {
 	var last *fence
 	for i := range fences {
 		f := &fences[i]
@@ -163,9 +163,9 @@ func checkFencing(t *linearizability.Truth, fences []fence, name string) *linear
 			continue
 		}
 		if last != nil && f.createRevision < last.createRevision {
-			return linearizability.Broken("fencing", nil, "the holder of revision %d (%q) writes in %s, after that of %d (%q) in %s",
-				f.createRevision, f.key, t.At(f.pos), last.createRevision, last.key, t.At(last.pos)).
-				About(linearizability.Subject{Keys: []linearizability.Range{{Key: f.key}, {Key: last.key}}, Entries: []uint64{t.Log()[f.pos].Index, t.Log()[last.pos].Index}})
+			return linearizability.NewViolation("fencing", nil, "the holder of revision %d (%q) writes in %s, after that of %d (%q) in %s",
+				f.createRevision, f.key, t.FormatPosition(f.pos), last.createRevision, last.key, t.FormatPosition(last.pos)).
+				WithSubject(linearizability.Subject{Keys: []linearizability.Range{{Key: f.key}, {Key: last.key}}, Entries: []uint64{t.Log()[f.pos].Index, t.Log()[last.pos].Index}})
 		}
 		last = f
 	}
@@ -173,16 +173,16 @@ func checkFencing(t *linearizability.Truth, fences []fence, name string) *linear
 }
 
 func (r *Record) String() string {
-	text := fmt.Sprintf("client %d requested lock %s at %s", r.Client, r.Name, linearizability.Clock(r.Call))
-	if r.Outcome != linearizability.Answered {
+	text := fmt.Sprintf("client %d requested lock %s at %s", r.Client, r.Name, linearizability.FormatTime(r.Call))
+	if r.Outcome != linearizability.Succeeded {
 		return text + ", and has not acquired it"
 	}
-	text += fmt.Sprintf(", and acquired it at %s with the key %s", linearizability.Clock(r.Return), r.Key)
+	text += fmt.Sprintf(", and acquired it at %s with the key %s", linearizability.FormatTime(r.Return), r.Key)
 	if r.Revision != 0 {
 		text += fmt.Sprintf(" of revision %d", r.Revision)
 	}
 	if r.Until < leases.Forever {
-		text += ". It released it at " + linearizability.Clock(r.Until)
+		text += ". It released it at " + linearizability.FormatTime(r.Until)
 	}
 	return text
 }

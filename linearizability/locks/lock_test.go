@@ -7,21 +7,22 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	. "github.com/detcd/detcd/linearizability"
+
 	"github.com/detcd/detcd/linearizability/leases"
 	. "github.com/detcd/detcd/linearizability/locks"
 	. "github.com/detcd/detcd/linearizability/logtest"
 )
 
 // act lasts from one tenth of a second to another.
-func act(o Outcome, asked, until int64) leases.Act {
-	return leases.Act{Asked: asked * Tenth, Until: until * Tenth, Outcome: o}
+func act(o Outcome, asked, until int64) leases.TimedCall {
+	return leases.TimedCall{SentAt: asked * Tenth, Until: until * Tenth, Outcome: o}
 }
 
 // answers are renewals, with a TTL where there is one.
-func answers(ttl int64, acts ...leases.Act) (as []leases.Answer) {
+func answers(ttl int64, acts ...leases.TimedCall) (as []leases.TTLCall) {
 	for _, a := range acts {
-		as = append(as, leases.Answer{Act: a})
-		if a.Outcome == Answered {
+		as = append(as, leases.TTLCall{TimedCall: a})
+		if a.Outcome == Succeeded {
 			as[len(as)-1].TTL = ttl
 		}
 	}
@@ -29,7 +30,9 @@ func answers(ttl int64, acts ...leases.Act) (as []leases.Answer) {
 }
 
 // lostAct has no answer.
-func lostAct(asked int64) leases.Act { return leases.Act{Asked: asked * Tenth, Until: leases.Forever} }
+func lostAct(asked int64) leases.TimedCall {
+	return leases.TimedCall{SentAt: asked * Tenth, Until: leases.Forever}
+}
 
 // lockStory is two clients that take a lock in turn: leases a and b are granted at 1 s and 2 s; lock/a is made at 4 s, in revision 2,
 // lock/b waits from 5 s on, in revision 3; each writes to data, fenced; a unlocks at 8 s, b is told at 8.5 s and unlocks at 12 s.
@@ -45,29 +48,29 @@ func newLockStory() *lockStory {
 		entries: []Entry{
 			At(10, &pb.LeaseGrantRequest{ID: 0xa, TTL: 5}),
 			At(20, &pb.LeaseGrantRequest{ID: 0xb, TTL: 60}),
-			At(40, Leased("lock/a", 0xa)),
-			At(50, Leased("lock/b", 0xb)),
+			At(40, LeasedPut("lock/a", 0xa)),
+			At(50, LeasedPut("lock/b", 0xb)),
 			At(60, FencedPut("lock/a", 2, "a's")),
 			At(80, Delete("lock/a")),
 			At(90, FencedPut("lock/b", 3, "b's")),
 			At(120, Delete("lock/b")),
 		},
-		a: &Record{Client: 1, Name: []byte("lock"), Call: 350, Return: 450, Outcome: Answered, Key: []byte("lock/a"), Revision: 2,
+		a: &Record{Client: 1, Name: []byte("lock"), Call: 350, Return: 450, Outcome: Succeeded, Key: []byte("lock/a"), Revision: 2,
 			From: 45 * Tenth, Until: 75 * Tenth,
-			Lease: &leases.Record{ID: 0xa, TTL: 5, Grant: act(Answered, 5, 15), Renewals: answers(5, act(Answered, 42, 44))}},
-		b: &Record{Client: 2, Name: []byte("lock"), Call: 450, Return: 850, Outcome: Answered, Key: []byte("lock/b"), Revision: 3,
+			Lease: &leases.Record{ID: 0xa, TTL: 5, Grant: act(Succeeded, 5, 15), Renewals: answers(5, act(Succeeded, 42, 44))}},
+		b: &Record{Client: 2, Name: []byte("lock"), Call: 450, Return: 850, Outcome: Succeeded, Key: []byte("lock/b"), Revision: 3,
 			From: 85 * Tenth, Until: 115 * Tenth,
-			Lease: &leases.Record{ID: 0xb, TTL: 60, Grant: act(Answered, 15, 25)}},
+			Lease: &leases.Record{ID: 0xb, TTL: 60, Grant: act(Succeeded, 15, 25)}},
 		bounds: leases.Bounds{Drift: 30_000},
 	}
 }
 
 func (s *lockStory) check() *Violation {
-	log, when := Timed(s.entries...)
-	return Check(NewTruth(log, when), append([]*Record{s.a, s.b}, s.more...), s.bounds)
+	log, when := NewTimedLog(s.entries...)
+	return Check(NewCommittedLog(log, when), append([]*Record{s.a, s.b}, s.more...), s.bounds)
 }
 
-func TestLockPromises(t *testing.T) {
+func TestLockInvariants(t *testing.T) {
 	const once, turn, fencing = "one holder", "in turn", "fencing"
 	ended := At(65, &pb.LeaseRevokeRequest{ID: 0xa})
 	early := func(s *lockStory) { s.b.From, s.b.Return = 70*Tenth, 700 }
@@ -91,8 +94,8 @@ func TestLockPromises(t *testing.T) {
 		{"granted though the lease ended in the queue", func(s *lockStory) {
 			s.entries[5], s.entries[6] = At(55, &pb.LeaseRevokeRequest{ID: 0xb}), At(80, Delete("lock/a"))
 		}, turn},
-		{"a key that nobody asked for", func(s *lockStory) { s.entries[2].Request = Leased("lock/c", 0xa) }, turn},
-		{"a key with another's lease", func(s *lockStory) { s.entries[3].Request = Leased("lock/b", 0xa) }, turn},
+		{"a key that nobody asked for", func(s *lockStory) { s.entries[2].Request = LeasedPut("lock/c", 0xa) }, turn},
+		{"a key with another's lease", func(s *lockStory) { s.entries[3].Request = LeasedPut("lock/b", 0xa) }, turn},
 		{"a key before anybody asked", func(s *lockStory) { s.b.Call = 510 }, turn},
 
 		{"two at once", func(s *lockStory) {
@@ -106,20 +109,20 @@ func TestLockPromises(t *testing.T) {
 			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Renewals = ended, 70*Tenth, 700, nil
 		}, ""},
 		{"the first was renewed too late", func(s *lockStory) {
-			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Renewals = ended, 70*Tenth, 700, answers(5, act(Answered, 52, 54))
+			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Renewals = ended, 70*Tenth, 700, answers(5, act(Succeeded, 52, 54))
 		}, ""},
 		{"the first's renewals go on", func(s *lockStory) {
-			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Renewals = ended, 70*Tenth, 700, answers(5, act(Answered, 20, 21), act(Answered, 52, 54))
+			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Renewals = ended, 70*Tenth, 700, answers(5, act(Succeeded, 20, 21), act(Succeeded, 52, 54))
 		}, once},
 		{"the first's renewal has no answer", func(s *lockStory) {
 			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Renewals = ended, 70*Tenth, 700, answers(5, lostAct(42))
 		}, ""},
 		{"the first hears that its lease is gone", func(s *lockStory) {
 			s.entries[5], s.b.From, s.b.Return = ended, 70*Tenth, 700
-			s.a.Lease.Renewals = append(s.a.Lease.Renewals, answers(0, act(Refused, 66, 67))...)
+			s.a.Lease.Renewals = append(s.a.Lease.Renewals, answers(0, act(Rejected, 66, 67))...)
 		}, ""},
 		{"the first revokes its lease", func(s *lockStory) {
-			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Revokes = ended, 70*Tenth, 700, []leases.Act{act(Answered, 63, 66)}
+			s.entries[5], s.b.From, s.b.Return, s.a.Lease.Revokes = ended, 70*Tenth, 700, []leases.TimedCall{act(Succeeded, 63, 66)}
 		}, ""},
 
 		{"the first still writes", func(s *lockStory) {
@@ -141,7 +144,7 @@ func TestLockPromises(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := newLockStory()
 			c.change(s)
-			Verdict(t, s.check(), c.want)
+			WantViolation(t, s.check(), c.want)
 		})
 	}
 }
@@ -156,11 +159,11 @@ func TestFencesByPresence(t *testing.T) {
 	for _, result := range []pb.Compare_CompareResult{pb.Compare_GREATER, pb.Compare_NOT_EQUAL} {
 		s := newLockStory()
 		s.entries[4], s.entries[5], s.entries[6] = At(55, there("lock/b", result)), At(60, there("lock/a", result)), At(80, Delete("lock/a"))
-		Verdict(t, s.check(), "fencing")
+		WantViolation(t, s.check(), "fencing")
 	}
 	s := newLockStory()
 	s.entries[4], s.entries[5], s.entries[6] = At(55, there("lock/b", pb.Compare_EQUAL)), At(60, there("lock/a", pb.Compare_EQUAL)), At(80, Delete("lock/a"))
-	Verdict(t, s.check(), "")
+	WantViolation(t, s.check(), "")
 }
 
 // A lock's name may begin another's: its queue is what has its name and a slash in front, as in etcd.
@@ -169,12 +172,12 @@ func TestLocksWithNamesInCommon(t *testing.T) {
 	for _, e := range []struct {
 		at int64
 		r  proto.Message
-	}{{10, &pb.LeaseGrantRequest{ID: 1, TTL: 60}}, {20, Leased("lock/1", 1)}, {30, Leased("lock2/1", 1)}, {40, Leased("lock", 1)}} {
+	}{{10, &pb.LeaseGrantRequest{ID: 1, TTL: 60}}, {20, LeasedPut("lock/1", 1)}, {30, LeasedPut("lock2/1", 1)}, {40, LeasedPut("lock", 1)}} {
 		entries = append(entries, At(e.at, e.r))
 	}
-	log, when := Timed(entries...)
-	lease := &leases.Record{ID: 1, TTL: 60, Grant: act(Answered, 5, 15)}
-	one := &Record{Name: []byte("lock"), Lease: lease, Call: 150, Return: 250, Outcome: Answered, Key: []byte("lock/1"), Revision: 2, From: 25 * Tenth, Until: leases.Forever}
-	two := &Record{Name: []byte("lock2"), Lease: lease, Call: 250, Return: 350, Outcome: Answered, Key: []byte("lock2/1"), Revision: 3, From: 35 * Tenth, Until: leases.Forever}
-	Verdict(t, Check(NewTruth(log, when), []*Record{one, two}, leases.Bounds{}), "")
+	log, when := NewTimedLog(entries...)
+	lease := &leases.Record{ID: 1, TTL: 60, Grant: act(Succeeded, 5, 15)}
+	one := &Record{Name: []byte("lock"), Lease: lease, Call: 150, Return: 250, Outcome: Succeeded, Key: []byte("lock/1"), Revision: 2, From: 25 * Tenth, Until: leases.Forever}
+	two := &Record{Name: []byte("lock2"), Lease: lease, Call: 250, Return: 350, Outcome: Succeeded, Key: []byte("lock2/1"), Revision: 3, From: 35 * Tenth, Until: leases.Forever}
+	WantViolation(t, Check(NewCommittedLog(log, when), []*Record{one, two}, leases.Bounds{}), "")
 }

@@ -42,13 +42,13 @@ type queue struct {
 }
 
 // buildQueue replays the keys under a name.
-func buildQueue(t *linearizability.Truth, name []byte) *queue {
+func buildQueue(t *linearizability.CommittedLog, name []byte) *queue {
 	q := &queue{}
 	alive := make(map[string]*mvccpb.KeyValue)
 	lifetimeIndex := make(map[string]int) // into q.lifetimes, by key
 	for pos := range t.Log() {
 		touched := false
-		for _, e := range t.ChangesOf(pos) {
+		for _, e := range t.EventsOf(pos) {
 			kv := e.GetKv()
 			if !isQueueKey(kv.GetKey(), name) {
 				continue
@@ -63,7 +63,7 @@ func buildQueue(t *linearizability.Truth, name []byte) *queue {
 			}
 			if current != nil && current.GetCreateRevision() != old.GetCreateRevision() {
 				lifetimeIndex[string(kv.GetKey())] = len(q.lifetimes)
-				q.lifetimes = append(q.lifetimes, keyLifetime{span{pos + 1, linearizability.Nowhere}, kv.GetKey(), kv.GetCreateRevision(), kv.GetLease()})
+				q.lifetimes = append(q.lifetimes, keyLifetime{span{pos + 1, linearizability.NoPosition}, kv.GetKey(), kv.GetCreateRevision(), kv.GetLease()})
 			}
 			alive[string(kv.GetKey())] = current
 			if current == nil {
@@ -79,14 +79,14 @@ func buildQueue(t *linearizability.Truth, name []byte) *queue {
 
 // setOwner records the oldest key from a state on.
 func (q *queue) setOwner(from int, kv *mvccpb.KeyValue) {
-	if n := len(q.ownerships); n > 0 && q.ownerships[n-1].to == linearizability.Nowhere {
+	if n := len(q.ownerships); n > 0 && q.ownerships[n-1].to == linearizability.NoPosition {
 		if q.ownerships[n-1].kv == kv {
 			return
 		}
 		q.ownerships[n-1].to = from
 	}
 	if kv != nil {
-		q.ownerships = append(q.ownerships, ownership{span{from, linearizability.Nowhere}, kv})
+		q.ownerships = append(q.ownerships, ownership{span{from, linearizability.NoPosition}, kv})
 	}
 }
 
@@ -112,15 +112,15 @@ func (q *queue) wasOwner(key []byte, createRevision int64, from, to int) bool {
 }
 
 // describe lists the keys that were queued in some state in [from, to], oldest first.
-func (q *queue) describe(t *linearizability.Truth, from, to int) string {
+func (q *queue) describe(t *linearizability.CommittedLog, from, to int) string {
 	text := "\nthe queue in that period, oldest first:"
 	for _, lt := range q.lifetimes {
 		if !lt.overlaps(from, to) {
 			continue
 		}
-		text += fmt.Sprintf("\n  %s, queued from %s", lt.key, linearizability.Clock(t.When(lt.from-1).Time))
+		text += fmt.Sprintf("\n  %s, queued from %s", lt.key, linearizability.FormatTime(t.AppliedAt(lt.from-1).Time))
 		if lt.to <= to {
-			text += " until " + linearizability.Clock(t.When(lt.to-1).Time)
+			text += " until " + linearizability.FormatTime(t.AppliedAt(lt.to-1).Time)
 		}
 	}
 	return text

@@ -8,26 +8,26 @@ import (
 // checkKeysKept checks that a queue key is deleted only with its lease, by an unlock or
 // resignation, or when an ungranted call ends. A stale leader key or the end of an earlier call
 // must delete nothing. Nor may a call that reported its key as lost.
-func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+func checkKeysKept(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
-		if lt.to == linearizability.Nowhere || t.Log()[lt.to-1].Request.GetLeaseRevoke() != nil {
+		if lt.to == linearizability.NoPosition || t.Log()[lt.to-1].Request.GetLeaseRevoke() != nil {
 			continue
 		}
-		released, deletedAt := false, t.When(lt.to-1)
+		released, deletedAt := false, t.AppliedAt(lt.to-1)
 		for _, l := range locks {
 			if !l.mayHaveCreated(lt) || l.Call > deletedAt.Stamp {
 				continue
 			}
 			switch l.Outcome {
-			case linearizability.Answered:
-				released = released || l.Until <= deletedAt.Time && lt.overlaps(t.Known(l.Call), t.Known(l.Return))
+			case linearizability.Succeeded:
+				released = released || l.Until <= deletedAt.Time && lt.overlaps(t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return))
 			case linearizability.Unknown:
 				released = true // it deletes its key when it ends, at an unknown time
 			}
 		}
 		if !released {
-			return linearizability.Broken("a place is kept", nil, "%q of revision %d was deleted in %s, but no client had released it", lt.key, lt.createRevision, t.At(lt.to-1)).
-				About(lt.subject(t.Log()[lt.to-1].Index))
+			return linearizability.NewViolation("a place is kept", nil, "%q of revision %d was deleted in %s, but no client had released it", lt.key, lt.createRevision, t.FormatPosition(lt.to-1)).
+				WithSubject(lt.subject(t.Log()[lt.to-1].Index))
 		}
 	}
 	return nil
@@ -35,31 +35,31 @@ func checkKeysKept(t *linearizability.Truth, q *queue, locks []*Record) *lineari
 
 // checkKeyLossReports checks that a call reports its key as lost only if the key was deleted
 // between call and response.
-func checkKeyLossReports(t *linearizability.Truth, q *queue, locks []*Record) *linearizability.Violation {
+func checkKeyLossReports(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
 	for _, l := range locks {
-		if l.Outcome != linearizability.Refused {
+		if l.Outcome != linearizability.Rejected {
 			continue
 		}
 		deleted := false
 		for _, lt := range q.lifetimes {
-			deleted = deleted || l.mayHaveCreated(lt) && lt.to > t.Known(l.Call) && lt.to <= t.Known(l.Return)
+			deleted = deleted || l.mayHaveCreated(lt) && lt.to > t.AppliedByStamp(l.Call) && lt.to <= t.AppliedByStamp(l.Return)
 		}
 		if !deleted {
-			return linearizability.Broken("a place is kept", nil, "the call reported its key as lost, but no such key was deleted during the call:\n  %s", l).About(l.subject())
+			return linearizability.NewViolation("a place is kept", nil, "the call reported its key as lost, but no such key was deleted during the call:\n  %s", l).WithSubject(l.subject())
 		}
 	}
 	return nil
 }
 
-// CheckPrompt checks that locks and elections make progress within the bound of a fault-free
+// CheckLatency checks that locks and elections make progress within the bound of a fault-free
 // period. A waiting call at the head of the queue gets its response. The key of a client that
 // stopped waiting is deleted, so the queue advances although the lease lives.
-func CheckPrompt(t *linearizability.Truth, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
+func CheckLatency(t *linearizability.CommittedLog, locks []*Record, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	byName, names := groupByName(locks)
 	for _, name := range names {
 		q := buildQueue(t, []byte(name))
-		for _, check := range []func(*linearizability.Truth, *queue, []*Record, linearizability.Calm) *linearizability.Violation{checkHandover, checkAbandonedKeysDeleted} {
-			if v := check(t, q, byName[name], calm); v != nil {
+		for _, check := range []func(*linearizability.CommittedLog, *queue, []*Record, linearizability.FaultFreePeriod) *linearizability.Violation{checkHandover, checkAbandonedKeysDeleted} {
+			if v := check(t, q, byName[name], faultFree); v != nil {
 				return v
 			}
 		}
@@ -67,18 +67,18 @@ func CheckPrompt(t *linearizability.Truth, locks []*Record, calm linearizability
 	return nil
 }
 
-func checkHandover(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
+func checkHandover(t *linearizability.CommittedLog, q *queue, locks []*Record, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	for _, own := range q.ownerships {
-		ownerSince := t.When(own.from - 1).Time
+		ownerSince := t.AppliedAt(own.from - 1).Time
 		for _, l := range locks {
-			deadline, ok := calm.Due(max(ownerSince, l.Asked))
-			if !ok || l.Asked < calm.From || l.Lease == nil || l.Lease.ID != own.kv.GetLease() {
+			deadline, ok := faultFree.Deadline(max(ownerSince, l.SentAt))
+			if !ok || l.SentAt < faultFree.From || l.Lease == nil || l.Lease.ID != own.kv.GetLease() {
 				continue
 			}
-			if l.Over > deadline && endTime(t, own.span) > deadline {
-				return linearizability.Broken("a lock is handed on", nil, "the call headed the queue from %s on, but had no response by %s:\n  %s%s",
-					linearizability.Clock(ownerSince), linearizability.Clock(deadline), l, q.describe(t, t.KnownBy(l.Asked), t.KnownBy(deadline))).
-					About(l.subject()).About(linearizability.Subject{Keys: []linearizability.Range{{Key: own.kv.GetKey()}}, From: uint64(ownerSince), Until: uint64(deadline)})
+			if l.EndedAt > deadline && endTime(t, own.span) > deadline {
+				return linearizability.NewViolation("a lock is handed on", nil, "the call headed the queue from %s on, but had no response by %s:\n  %s%s",
+					linearizability.FormatTime(ownerSince), linearizability.FormatTime(deadline), l, q.describe(t, t.AppliedByTime(l.SentAt), t.AppliedByTime(deadline))).
+					WithSubject(l.subject()).WithSubject(linearizability.Subject{Keys: []linearizability.Range{{Key: own.kv.GetKey()}}, From: uint64(ownerSince), Until: uint64(deadline)})
 			}
 		}
 	}
@@ -88,34 +88,34 @@ func checkHandover(t *linearizability.Truth, q *queue, locks []*Record, calm lin
 // checkAbandonedKeysDeleted checks only keys whose calls all began in the fault-free period. It
 // skips one undecidable case: a call that ends as it reaches the head of the queue may be granted
 // without its client knowing.
-func checkAbandonedKeysDeleted(t *linearizability.Truth, q *queue, locks []*Record, calm linearizability.Calm) *linearizability.Violation {
+func checkAbandonedKeysDeleted(t *linearizability.CommittedLog, q *queue, locks []*Record, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
-		neededUntil, checkable := t.When(lt.from-1).Time, true
+		neededUntil, checkable := t.AppliedAt(lt.from-1).Time, true
 		for _, l := range locks {
 			if !l.mayHaveCreated(lt) {
 				continue
 			}
-			end := l.Over
-			if l.Outcome == linearizability.Answered {
+			end := l.EndedAt
+			if l.Outcome == linearizability.Succeeded {
 				end = l.Until
 			} else {
-				checkable = checkable && !q.wasOwner(lt.key, lt.createRevision, lt.from, t.KnownBy(l.Over))
+				checkable = checkable && !q.wasOwner(lt.key, lt.createRevision, lt.from, t.AppliedByTime(l.EndedAt))
 			}
-			neededUntil, checkable = max(neededUntil, end), checkable && l.Asked >= calm.From
+			neededUntil, checkable = max(neededUntil, end), checkable && l.SentAt >= faultFree.From
 		}
-		if deadline, ok := calm.Due(min(neededUntil, leases.Forever-calm.Within)); ok && checkable && endTime(t, lt.span) > deadline {
-			return linearizability.Broken("a place is given back", nil, "the queue key %q of revision %d has had no waiter or holder since %s, but still existed at %s",
-				lt.key, lt.createRevision, linearizability.Clock(neededUntil), linearizability.Clock(deadline)).
-				About(linearizability.Subject{Keys: []linearizability.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Revisions: []int64{lt.createRevision}, From: uint64(neededUntil), Until: uint64(deadline)})
+		if deadline, ok := faultFree.Deadline(min(neededUntil, leases.Forever-faultFree.MaxLatency)); ok && checkable && endTime(t, lt.span) > deadline {
+			return linearizability.NewViolation("a place is given back", nil, "the queue key %q of revision %d has had no waiter or holder since %s, but still existed at %s",
+				lt.key, lt.createRevision, linearizability.FormatTime(neededUntil), linearizability.FormatTime(deadline)).
+				WithSubject(linearizability.Subject{Keys: []linearizability.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Revisions: []int64{lt.createRevision}, From: uint64(neededUntil), Until: uint64(deadline)})
 		}
 	}
 	return nil
 }
 
 // endTime returns the true time at which a span ends.
-func endTime(t *linearizability.Truth, s span) int64 {
-	if s.to == linearizability.Nowhere {
+func endTime(t *linearizability.CommittedLog, s span) int64 {
+	if s.to == linearizability.NoPosition {
 		return leases.Forever
 	}
-	return t.When(s.to - 1).Time
+	return t.AppliedAt(s.to - 1).Time
 }

@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	. "github.com/detcd/detcd/linearizability"
+
 	"github.com/detcd/detcd/linearizability/leases"
 	. "github.com/detcd/detcd/linearizability/locks"
 	. "github.com/detcd/detcd/linearizability/logtest"
@@ -30,20 +31,20 @@ func TestAPlaceIsKept(t *testing.T) {
 		{"the wait has failed", func(s *lockStory) { s.b.Outcome = Unknown }, ""},
 
 		{"told that it had gone, as it had", func(s *lockStory) {
-			s.b.Outcome, s.b.Return, s.entries[7].Request = Refused, 1210, &pb.LeaseRevokeRequest{ID: 0xb}
+			s.b.Outcome, s.b.Return, s.entries[7].Request = Rejected, 1210, &pb.LeaseRevokeRequest{ID: 0xb}
 		}, ""},
-		{"told that it had gone, and nobody had given it up", func(s *lockStory) { s.b.Outcome, s.b.Return = Refused, 1210 }, kept},
-		{"told that it had gone, before it had", func(s *lockStory) { s.b.Outcome, s.b.Return = Refused, 1190 }, kept},
+		{"told that it had gone, and nobody had given it up", func(s *lockStory) { s.b.Outcome, s.b.Return = Rejected, 1210 }, kept},
+		{"told that it had gone, before it had", func(s *lockStory) { s.b.Outcome, s.b.Return = Rejected, 1190 }, kept},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newLockStory()
 			c.change(s)
-			Verdict(t, s.check(), c.want)
+			WantViolation(t, s.check(), c.want)
 		})
 	}
 }
 
-func TestAQueueMovesOnInCalmTimes(t *testing.T) {
+func TestAQueueMovesOnInFaultFreeTimes(t *testing.T) {
 	const on, back = "a lock is handed on", "a place is given back"
 	for _, c := range []struct {
 		name   string
@@ -51,19 +52,19 @@ func TestAQueueMovesOnInCalmTimes(t *testing.T) {
 		want   string
 	}{
 		{"it does", func(*lockStory) {}, ""},
-		{"the second is told too late", func(s *lockStory) { s.b.Over, s.b.From = 96*Tenth, 96*Tenth }, on},
-		{"the second is never told", func(s *lockStory) { s.b.Outcome, s.b.Over = Unknown, leases.Forever }, on},
-		{"the second waits no longer", func(s *lockStory) { s.b.Outcome, s.b.Over = Unknown, 82*Tenth }, ""},
-		{"the second has given up, and its key stays", func(s *lockStory) { s.b.Outcome, s.b.Over = Unknown, 55*Tenth }, back},
+		{"the second is told too late", func(s *lockStory) { s.b.EndedAt, s.b.From = 96*Tenth, 96*Tenth }, on},
+		{"the second is never told", func(s *lockStory) { s.b.Outcome, s.b.EndedAt = Unknown, leases.Forever }, on},
+		{"the second waits no longer", func(s *lockStory) { s.b.Outcome, s.b.EndedAt = Unknown, 82*Tenth }, ""},
+		{"the second has given up, and its key stays", func(s *lockStory) { s.b.Outcome, s.b.EndedAt = Unknown, 55*Tenth }, back},
 		{"the first has given up, and its key stays", func(s *lockStory) { s.a.Until = 60 * Tenth }, back},
 		{"the first has not given up", func(s *lockStory) { s.a.Until = leases.Forever }, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newLockStory()
-			s.a.Asked, s.a.Over, s.b.Asked, s.b.Over = 35*Tenth, 45*Tenth, 45*Tenth, 85*Tenth
+			s.a.SentAt, s.a.EndedAt, s.b.SentAt, s.b.EndedAt = 35*Tenth, 45*Tenth, 45*Tenth, 85*Tenth
 			c.change(s)
-			log, when := Timed(s.entries...)
-			Verdict(t, CheckPrompt(NewTruth(log, when), []*Record{s.a, s.b}, Calm{From: 30 * Tenth, To: 150 * Tenth, Within: 15 * Tenth}), c.want)
+			log, when := NewTimedLog(s.entries...)
+			WantViolation(t, CheckLatency(NewCommittedLog(log, when), []*Record{s.a, s.b}, FaultFreePeriod{From: 30 * Tenth, To: 150 * Tenth, MaxLatency: 15 * Tenth}), c.want)
 		})
 	}
 }

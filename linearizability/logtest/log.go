@@ -19,8 +19,8 @@ const (
 	Tenth  = Second / 10
 )
 
-// Logged returns a log with one entry per request, from index 4.
-func Logged(requests ...proto.Message) (log []linearizability.Applied) {
+// NewLog returns a log with one entry per request, from index 4.
+func NewLog(requests ...proto.Message) (log []linearizability.Applied) {
 	for i, m := range requests {
 		in := &pb.InternalRaftRequest{}
 		switch r := m.(type) {
@@ -46,9 +46,9 @@ func Logged(requests ...proto.Message) (log []linearizability.Applied) {
 	return log
 }
 
-// Each returns an entry's apply time: index 4 has stamp 400 and time 4 s.
-func Each(index uint64) linearizability.Moment {
-	return linearizability.Moment{Stamp: 100 * index, Time: int64(index) * Second}
+// ApplyTime returns an entry's apply time: index 4 has stamp 400 and time 4 s.
+func ApplyTime(index uint64) linearizability.Timestamp {
+	return linearizability.Timestamp{Stamp: 100 * index, Time: int64(index) * Second}
 }
 
 // Entry is a request and when it was first applied, in tenths of a second.
@@ -60,17 +60,17 @@ type Entry struct {
 // At returns an Entry.
 func At(tenths int64, request proto.Message) Entry { return Entry{Tenths: tenths, Request: request} }
 
-// Timed returns a log whose indexes are the entries' Tenths, and a function for their apply times.
-// There are 100 stamps per second.
-func Timed(entries ...Entry) ([]linearizability.Applied, func(uint64) linearizability.Moment) {
+// NewTimedLog returns a log whose indexes are the entries' Tenths, and a function for their apply
+// times. There are 100 stamps per second.
+func NewTimedLog(entries ...Entry) ([]linearizability.Applied, func(uint64) linearizability.Timestamp) {
 	var log []linearizability.Applied
 	for _, e := range entries {
-		a := Logged(e.Request)[0]
+		a := NewLog(e.Request)[0]
 		a.Index = uint64(e.Tenths)
 		log = append(log, a)
 	}
-	return log, func(index uint64) linearizability.Moment {
-		return linearizability.Moment{Stamp: index * 10, Time: int64(index) * Tenth}
+	return log, func(index uint64) linearizability.Timestamp {
+		return linearizability.Timestamp{Stamp: index * 10, Time: int64(index) * Tenth}
 	}
 }
 
@@ -79,8 +79,8 @@ func Put(key, value string) *pb.PutRequest {
 	return &pb.PutRequest{Key: []byte(key), Value: []byte(value)}
 }
 
-// Leased attaches a key to a lease.
-func Leased(key string, lease int64) *pb.PutRequest {
+// LeasedPut attaches a key to a lease.
+func LeasedPut(key string, lease int64) *pb.PutRequest {
 	return &pb.PutRequest{Key: []byte(key), Lease: lease}
 }
 
@@ -110,10 +110,11 @@ func KV(key, value string, createRevision, modRevision, version int64) *mvccpb.K
 	return &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), CreateRevision: createRevision, ModRevision: modRevision, Version: version}
 }
 
-// Verdict fails the test unless v's invariant contains want. An empty want expects no violation.
-func Verdict(t *testing.T, v *linearizability.Violation, want string) {
+// WantViolation fails the test unless v's invariant contains want. An empty want expects no
+// violation.
+func WantViolation(t *testing.T, v *linearizability.Violation, want string) {
 	t.Helper()
-	if (v != nil) != (want != "") || v != nil && !strings.Contains(v.Promise, want) {
+	if (v != nil) != (want != "") || v != nil && !strings.Contains(v.Invariant, want) {
 		t.Errorf("got %v, want %q", v, want)
 	}
 }

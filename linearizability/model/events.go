@@ -4,8 +4,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Changes returns the number of key changes so far: the length of Events.
-func (s *State) Changes() int { return len(s.history) }
+// EventCount returns the number of key changes so far: the length of Events.
+func (s *State) EventCount() int { return len(s.history) }
 
 // Events returns all key changes in order, as a watcher with prev_kv receives them. A deletion's kv
 // has only key and mod_revision. prev_kv is the key before the whole revision, and is omitted if

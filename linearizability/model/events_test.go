@@ -42,8 +42,8 @@ func TestEvents(t *testing.T) {
 		{Kv: kv("b", "2", 6, 6, 1, 0)}, // made anew in the same revision: there is nothing that it replaces
 	}
 	got := s.Events()
-	if len(got) != len(want) || s.Changes() != len(want) {
-		t.Fatalf("%d events, %d changes, want %d", len(got), s.Changes(), len(want))
+	if len(got) != len(want) || s.EventCount() != len(want) {
+		t.Fatalf("%d events, %d changes, want %d", len(got), s.EventCount(), len(want))
 	}
 	for i := range want {
 		if !proto.Equal(got[i], want[i]) {

@@ -20,7 +20,7 @@ func (s *State) HashKV(r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
 		return nil, rpctypes.ErrGRPCFutureRev
 	case revision > 0 && revision < s.compacted:
 		return nil, rpctypes.ErrGRPCCompacted
-	case revision <= 0: // netio/door/DESIGN.md: etcd hashes nothing for a negative revision
+	case revision <= 0: // netio/apiserver/DESIGN.md: etcd hashes nothing for a negative revision
 		revision = s.revision
 	}
 	return s.hashKV(revision, s.compacted), nil

@@ -28,13 +28,13 @@ func CallerOf(r *pb.InternalRaftRequest) Caller {
 	return Caller{User: r.GetHeader().GetUsername(), Revision: r.GetHeader().GetAuthRevision()}
 }
 
-// ByItself reports whether a logged request is a member's own. The oldest format versions do not
+// IsInternal reports whether a logged request is a member's own. The oldest format versions do not
 // record this.
-func ByItself(r *pb.InternalRaftRequest) bool { return CallerOf(r) == internalCaller }
+func IsInternal(r *pb.InternalRaftRequest) bool { return CallerOf(r) == internalCaller }
 
-// Proved authenticates a caller: it returns nil if its token is still valid. Errors:
+// Authenticate authenticates a caller: it returns nil if its token is still valid. Errors:
 // rpctypes.ErrGRPCUserEmpty, rpctypes.ErrGRPCInvalidAuthToken.
-func (s *State) Proved(c Caller) error {
+func (s *State) Authenticate(c Caller) error {
 	if !s.auth.enabled || c == internalCaller {
 		return nil
 	}
@@ -55,9 +55,10 @@ func (s *State) Proved(c Caller) error {
 	return nil
 }
 
-// Continued returns the identity of a running watch or observer that c has begun. That is as good
-// as a new login if the user has the same password as then, and authentication was never disabled.
-func (s *State) Continued(c Caller) Caller {
+// StreamCaller returns the identity of a running watch or observer that c has begun. That is as
+// good as a new login if the user has the same password as then, and authentication was never
+// disabled.
+func (s *State) StreamCaller(c Caller) Caller {
 	loginHash := ""
 	for _, v := range s.auth.invalidations {
 		switch {
@@ -73,9 +74,9 @@ func (s *State) Continued(c Caller) Caller {
 	return c
 }
 
-// May authorizes an API or logged request, following etcd's documentation. Errors:
-// rpctypes.ErrGRPCPermissionDenied, and those of Proved.
-func (s *State) May(c Caller, m proto.Message) error {
+// Authorize authorizes an API or logged request, following etcd's documentation. Errors:
+// rpctypes.ErrGRPCPermissionDenied, and those of Authenticate.
+func (s *State) Authorize(c Caller, m proto.Message) error {
 	if !s.auth.enabled || c == internalCaller {
 		return nil
 	}
@@ -83,7 +84,7 @@ func (s *State) May(c Caller, m proto.Message) error {
 	if len(required) == 0 {
 		return nil
 	}
-	if err := s.Proved(c); err != nil {
+	if err := s.Authenticate(c); err != nil {
 		return err
 	}
 	for _, req := range required {
@@ -200,16 +201,16 @@ func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
 			require(needUser, nil, nil)
 		}
 	case *pb.InternalRaftRequest:
-		return s.requirements(c, InLog(r))
+		return s.requirements(c, ClientRequest(r))
 	default:
 		require(needRoot, nil, nil)
 	}
 	return all
 }
 
-// InLog returns the client request inside a logged one. It returns nil for auth requests and
-// members' internal requests.
-func InLog(r *pb.InternalRaftRequest) proto.Message {
+// ClientRequest returns the client request inside a logged one. It returns nil for auth requests
+// and members' internal requests.
+func ClientRequest(r *pb.InternalRaftRequest) proto.Message {
 	switch {
 	case r.GetPut() != nil:
 		return r.GetPut()

@@ -39,8 +39,8 @@ const (
 	reserveFieldNumber = 1000 // the AlarmRequest field that holds the reserve
 )
 
-// Lent returns the reserve in bytes of a request that raises a NOSPACE alarm, or 0.
-func Lent(r *pb.AlarmRequest) (bytes int64) {
+// ReserveBytes returns the reserve in bytes of a request that raises a NOSPACE alarm, or 0.
+func ReserveBytes(r *pb.AlarmRequest) (bytes int64) {
 	for rest := []byte(r.ProtoReflect().GetUnknown()); len(rest) > 0; {
 		number, wireType, tagLen := protowire.ConsumeTag(rest)
 		valueLen := protowire.ConsumeFieldValue(number, wireType, rest[tagLen:])
@@ -56,7 +56,7 @@ func Lent(r *pb.AlarmRequest) (bytes int64) {
 // addReserve records a raised alarm's reserve. An existing reserve is replaced only if it has more
 // bytes left than the new one.
 func (s *State) addReserve(r *pb.AlarmRequest) {
-	bytes := Lent(r)
+	bytes := ReserveBytes(r)
 	i := slices.IndexFunc(s.reserves, func(res reserve) bool { return res.member == r.GetMemberID() })
 	switch fresh := (reserve{member: r.GetMemberID(), bytes: bytes, refundRevision: s.revision}); {
 	case bytes == 0:

@@ -105,7 +105,7 @@ func (s *State) ApplyFor(c Caller, r *pb.InternalRaftRequest) (proto.Message, er
 	if err := s.checkAlarms(r); err != nil {
 		return nil, err
 	}
-	if err := s.May(c, r); err != nil {
+	if err := s.Authorize(c, r); err != nil {
 		return nil, err
 	}
 	return s.Read(r)

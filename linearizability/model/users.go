@@ -42,11 +42,11 @@ type tokenInvalidation struct {
 
 const rootName = "root"
 
-// HashOf replaces bcrypt in simulated runs. It does not protect the password.
-func HashOf(password string) string { return "hash of " + password }
+// HashPassword replaces bcrypt in simulated runs. It does not protect the password.
+func HashPassword(password string) string { return "hash of " + password }
 
-// Auth returns whether authentication is enabled, and the auth revision.
-func (s *State) Auth() (on bool, revision uint64) { return s.auth.enabled, s.auth.revision }
+// AuthStatus returns whether authentication is enabled, and the auth revision.
+func (s *State) AuthStatus() (on bool, revision uint64) { return s.auth.enabled, s.auth.revision }
 
 func (s *authStore) user(name string) *user {
 	for i := range s.users {
@@ -284,9 +284,9 @@ func withoutRange(all []*authpb.Permission, key, end []byte) (remaining []*authp
 // errNoPassword is etcd's error for a password given for a user without one.
 var errNoPassword = status.Error(codes.Unknown, "auth: authentication failed, password was given for no password user")
 
-// AskUsers executes a read-only Auth call, or returns ErrNotModelled. Authenticate's response has
+// ReadAuth executes a read-only Auth call, or returns ErrNotModelled. Authenticate's response has
 // no token.
-func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
+func (s *State) ReadAuth(m proto.Message) (proto.Message, error) {
 	auth, h := &s.auth, header(s.revision)
 	switch r := m.(type) {
 	case *pb.AuthStatusRequest:
@@ -298,7 +298,7 @@ func (s *State) AskUsers(m proto.Message) (proto.Message, error) {
 			return nil, rpctypes.ErrGRPCAuthNotEnabled
 		case item != nil && item.hash == "":
 			return nil, errNoPassword
-		case item == nil || r.GetPassword() == "" || item.hash != HashOf(r.GetPassword()):
+		case item == nil || r.GetPassword() == "" || item.hash != HashPassword(r.GetPassword()):
 			return nil, rpctypes.ErrGRPCAuthFailed
 		}
 		return &pb.AuthenticateResponse{Header: h}, nil

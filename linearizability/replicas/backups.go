@@ -32,15 +32,15 @@ func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizabi
 			log = log[1:]
 		}
 		want := Backup{Client: b.Client, Index: b.Index, Revision: state.Revision(), CompactRevision: state.CompactRevision(), Leases: state.Leases(), Alarms: len(state.Alarms())}
-		want.AuthEnabled, want.AuthRevision = state.Auth()
+		want.AuthEnabled, want.AuthRevision = state.AuthStatus()
 		hash, err := state.HashKV(&pb.HashKVRequest{})
 		want.Hash = hash.GetHash()
 		if err != nil {
 			panic("replicas: the newest revision has no hash: " + err.Error())
 		}
 		if !reflect.DeepEqual(*b, want) {
-			return linearizability.Broken("what a backup restores is one state of the log", nil, "the backup of client %d restores %+v, but the state after entry %d is %+v",
-				b.Client, *b, b.Index, want).About(linearizability.Subject{Clients: []int{b.Client}, Entries: []uint64{b.Index}})
+			return linearizability.NewViolation("what a backup restores is one state of the log", nil, "the backup of client %d restores %+v, but the state after entry %d is %+v",
+				b.Client, *b, b.Index, want).WithSubject(linearizability.Subject{Clients: []int{b.Client}, Entries: []uint64{b.Index}})
 		}
 	}
 	return nil

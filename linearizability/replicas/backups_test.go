@@ -11,7 +11,7 @@ import (
 )
 
 func TestCheckBackups(t *testing.T) {
-	log := logtest.Logged(logtest.Put("a", "1"), logtest.Put("a", "2"), &pb.LeaseGrantRequest{ID: 7, TTL: 60}, &pb.CompactionRequest{Revision: 3}, logtest.Put("b", "1"))
+	log := logtest.NewLog(logtest.Put("a", "1"), logtest.Put("a", "2"), &pb.LeaseGrantRequest{ID: 7, TTL: 60}, &pb.CompactionRequest{Revision: 3}, logtest.Put("b", "1"))
 	// after is what a backup of after the first n entries is like.
 	after := func(n int) *Backup {
 		s := model.New()
@@ -26,8 +26,8 @@ func TestCheckBackups(t *testing.T) {
 		}
 		return &Backup{Index: log[n-1].Index, Revision: s.Revision(), CompactRevision: s.CompactRevision(), Hash: hash.GetHash(), Leases: s.Leases(), AuthRevision: 1}
 	}
-	const promise = "what a backup restores is one state of the log"
-	logtest.Verdict(t, CheckBackups(log, []*Backup{after(1), after(3), after(3), after(5)}), "")
+	const invariant = "what a backup restores is one state of the log"
+	logtest.WantViolation(t, CheckBackups(log, []*Backup{after(1), after(3), after(3), after(5)}), "")
 	for name, change := range map[string]func(*Backup){
 		"an earlier entry":       func(b *Backup) { b.Index = log[1].Index },
 		"a key less":             func(b *Backup) { b.Hash++ },
@@ -39,6 +39,6 @@ func TestCheckBackups(t *testing.T) {
 	} {
 		b := after(5)
 		change(b)
-		t.Run(name, func(t *testing.T) { logtest.Verdict(t, CheckBackups(log, []*Backup{b}), promise) })
+		t.Run(name, func(t *testing.T) { logtest.WantViolation(t, CheckBackups(log, []*Backup{b}), invariant) })
 	}
 }

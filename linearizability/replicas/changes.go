@@ -6,9 +6,9 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Changes checks that an acknowledged membership change is never undone. A removed member stays
-// removed, and an added or promoted one stays until another change is requested.
-type Changes struct {
+// MembershipChanges checks that an acknowledged membership change is never undone. A removed member
+// stays removed, and an added or promoted one stays until another change is requested.
+type MembershipChanges struct {
 	acknowledged []ackedChange
 	removals     map[uint64][]uint64 // indexes of removal entries, by member; never ranged
 }
@@ -19,8 +19,8 @@ type ackedChange struct {
 	isVoter, isLearner bool
 }
 
-// Removes records that a committed entry requests a removal.
-func (c *Changes) Removes(id, index uint64) {
+// RemovalRequested records that a committed entry requests a removal.
+func (c *MembershipChanges) RemovalRequested(id, index uint64) {
 	if c.removals == nil {
 		c.removals = make(map[uint64][]uint64)
 	}
@@ -29,14 +29,14 @@ func (c *Changes) Removes(id, index uint64) {
 
 // Acknowledged records that a client learned a member's role as of an entry: voter, learner or
 // removed (neither). roster is the membership after that entry.
-func (c *Changes) Acknowledged(id, index uint64, isVoter, isLearner bool, roster Roster) *linearizability.Violation {
+func (c *MembershipChanges) Acknowledged(id, index uint64, isVoter, isLearner bool, roster Membership) *linearizability.Violation {
 	a := ackedChange{id, index, isVoter, isLearner}
 	c.acknowledged = append(c.acknowledged, a)
 	return c.check(&a, index, &roster)
 }
 
-// Now checks that all acknowledged changes still hold after a later entry.
-func (c *Changes) Now(index uint64, roster Roster) *linearizability.Violation {
+// Check checks that all acknowledged changes still hold after a later entry.
+func (c *MembershipChanges) Check(index uint64, roster Membership) *linearizability.Violation {
 	for i := range c.acknowledged {
 		if a := &c.acknowledged[i]; a.index <= index {
 			if v := c.check(a, index, &roster); v != nil {
@@ -47,7 +47,7 @@ func (c *Changes) Now(index uint64, roster Roster) *linearizability.Violation {
 	return nil
 }
 
-func (c *Changes) check(a *ackedChange, index uint64, roster *Roster) *linearizability.Violation {
+func (c *MembershipChanges) check(a *ackedChange, index uint64, roster *Membership) *linearizability.Violation {
 	isLearner := roster.ListsAsLearner(a.id)
 	isVoter := roster.Has(a.id) && !isLearner
 	removed := slices.ContainsFunc(c.removals[a.id], func(removedAt uint64) bool { return a.index < removedAt && removedAt <= index })
@@ -59,7 +59,7 @@ func (c *Changes) check(a *ackedChange, index uint64, roster *Roster) *lineariza
 	case (a.isVoter || a.isLearner) && removed && !isVoter && !isLearner:
 		return nil
 	}
-	return linearizability.Broken("an acknowledged change of the members is never undone", nil,
+	return linearizability.NewViolation("an acknowledged change of the members is never undone", nil,
 		"a change of %x (voter: %v, learner: %v) was acknowledged at entry %d, but after entry %d there are voters %x and learners %x",
-		a.id, a.isVoter, a.isLearner, a.index, index, roster.Voters, roster.Learners).About(linearizability.Subject{Members: []uint64{a.id}, Entries: []uint64{a.index, index}})
+		a.id, a.isVoter, a.isLearner, a.index, index, roster.Voters, roster.Learners).WithSubject(linearizability.Subject{Members: []uint64{a.id}, Entries: []uint64{a.index, index}})
 }

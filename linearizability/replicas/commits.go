@@ -1,6 +1,8 @@
 package replicas
 
-import "github.com/detcd/detcd/linearizability"
+import (
+	"github.com/detcd/detcd/linearizability"
+)
 
 // Commits checks Raft's LogInv and LeaderCompletenessInv (tla/etcdraft.tla) whenever a commit index
 // advances or a leader is elected. Durability detects the same violations only when the entries are
@@ -12,8 +14,8 @@ type Commits struct {
 	commitTerm uint64
 }
 
-// Moved checks the newly committed entries (from, to] of a member whose current term is term.
-func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint64) *linearizability.Violation {
+// Advanced checks the newly committed entries (from, to] of a member whose current term is term.
+func (c *Commits) Advanced(member, term, from, to uint64, termOf func(uint64) uint64) *linearizability.Violation {
 	if missing := int(to) + 1 - len(c.terms); missing > 0 {
 		c.terms = append(c.terms, make([]uint64, missing)...)
 		c.commitTerm = term
@@ -24,9 +26,9 @@ func (c *Commits) Moved(member, term, from, to uint64, termOf func(uint64) uint6
 		case entryTerm == 0 || entryTerm == c.terms[i]: // the earlier entries match too
 			return nil
 		case c.terms[i] != 0:
-			return linearizability.Broken("what is committed is the same everywhere", nil,
+			return linearizability.NewViolation("what is committed is the same everywhere", nil,
 				"member %x commits entry %d with term %d, but another member committed it with term %d",
-				member, i, entryTerm, c.terms[i]).About(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
+				member, i, entryTerm, c.terms[i]).WithSubject(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
 		}
 		c.terms[i] = entryTerm
 	}
@@ -51,9 +53,9 @@ func (c *Commits) Elected(member, term, last uint64, termOf func(uint64) uint64)
 	}
 	i := uint64(len(c.terms) - 1)
 	if entryTerm := termOf(i); last < i || entryTerm != 0 && c.terms[i] != 0 && entryTerm != c.terms[i] {
-		return linearizability.Broken("a leader has all that was committed", nil,
+		return linearizability.NewViolation("a leader has all that was committed", nil,
 			"member %x leads term %d without entry %d of term %d", member, term, i, c.terms[i]).
-			About(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
+			WithSubject(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
 	}
 	return nil
 }

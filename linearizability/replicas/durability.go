@@ -22,12 +22,12 @@ func (d *Durability) Committed(member, index, term, hash uint64) *linearizabilit
 	first, known := d.entries[index]
 	if !known {
 		if before, ok := d.entries[index-1]; ok && before.term > term {
-			return linearizability.Broken("durability", nil, "entry %d is committed with term %d on member %x, the one before it with term %d on member %x",
-				index, term, member, before.term, before.member).About(subjectOf(member, before.member, index-1, index))
+			return linearizability.NewViolation("durability", nil, "entry %d is committed with term %d on member %x, the one before it with term %d on member %x",
+				index, term, member, before.term, before.member).WithSubject(subjectOf(member, before.member, index-1, index))
 		}
 		if after, ok := d.entries[index+1]; ok && after.term < term {
-			return linearizability.Broken("durability", nil, "entry %d is committed with term %d on member %x, the one after it with term %d on member %x",
-				index, term, member, after.term, after.member).About(subjectOf(member, after.member, index, index+1))
+			return linearizability.NewViolation("durability", nil, "entry %d is committed with term %d on member %x, the one after it with term %d on member %x",
+				index, term, member, after.term, after.member).WithSubject(subjectOf(member, after.member, index, index+1))
 		}
 		d.entries[index] = committedEntry{member, term, hash}
 		return nil
@@ -37,8 +37,8 @@ func (d *Durability) Committed(member, index, term, hash uint64) *linearizabilit
 		if first.hash != hash {
 			difference = "the contents differ"
 		}
-		return linearizability.Broken("durability", nil, "entry %d was committed with term %d on member %x, and is committed with term %d on member %x: %s",
-			index, first.term, first.member, term, member, difference).About(subjectOf(member, first.member, index))
+		return linearizability.NewViolation("durability", nil, "entry %d was committed with term %d on member %x, and is committed with term %d on member %x: %s",
+			index, first.term, first.member, term, member, difference).WithSubject(subjectOf(member, first.member, index))
 	}
 	return nil
 }
@@ -51,8 +51,8 @@ func subjectOf(member, other uint64, entries ...uint64) linearizability.Subject 
 // recovered. This detects entries that all members have lost.
 func (d *Durability) Recovered(member, commit uint64) *linearizability.Violation {
 	if commit < d.highest {
-		return linearizability.Broken("durability", nil, "entry %d was committed, member %x has recovered only %d", d.highest, member, commit).
-			About(subjectOf(member, d.entries[d.highest].member, commit+1, d.highest))
+		return linearizability.NewViolation("durability", nil, "entry %d was committed, member %x has recovered only %d", d.highest, member, commit).
+			WithSubject(subjectOf(member, d.entries[d.highest].member, commit+1, d.highest))
 	}
 	return nil
 }

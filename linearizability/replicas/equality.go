@@ -38,8 +38,8 @@ func (e *Equality) Observe(member, index, hash uint64) *linearizability.Violatio
 		if member == first.member {
 			other = "it had at that entry before"
 		}
-		return linearizability.Broken("equal replicas", nil, "after entry %d member %x has a different state than %s", index, member, other).
-			About(linearizability.Subject{Entries: []uint64{index}, Members: []uint64{member, first.member}})
+		return linearizability.NewViolation("equal replicas", nil, "after entry %d member %x has a different state than %s", index, member, other).
+			WithSubject(linearizability.Subject{Entries: []uint64{index}, Members: []uint64{member, first.member}})
 	}
 	return nil
 }

@@ -15,64 +15,64 @@ import (
 type Headers struct {
 	Cluster    uint64 // the members' current cluster id
 	maxTerm    uint64
-	leaderTerm uint64           // the highest term that has had a leader
-	lastHeader map[process]Told // never ranged
+	leaderTerm uint64                  // the highest term that has had a leader
+	lastHeader map[process]HeaderFloor // never ranged
 }
 
 // firstTerm is the term in which a cluster's members start.
 const firstTerm = 1
 
-// Told is the lower bound for a response header: see Headers.Ask.
-type Told struct {
+// HeaderFloor is the lower bound for a response header: see Headers.Floor.
+type HeaderFloor struct {
 	cluster    uint64
 	leaderTerm uint64
 	term       uint64
 	revision   int64
 }
 
-// Reached records that some member is in a term, and whether it is the leader.
-func (h *Headers) Reached(term uint64, isLeader bool) {
+// ObserveTerm records that some member is in a term, and whether it is the leader.
+func (h *Headers) ObserveTerm(term uint64, isLeader bool) {
 	h.maxTerm = max(h.maxTerm, term)
 	if isLeader {
 		h.leaderTerm = max(h.leaderTerm, term)
 	}
 }
 
-// Ask returns the lower bound for the header of a call to a process that starts now.
-func (h *Headers) Ask(member, incarnation uint64) Told {
+// Floor returns the lower bound for the header of a call to a process that starts now.
+func (h *Headers) Floor(member, incarnation uint64) HeaderFloor {
 	t := h.lastHeader[process{member, incarnation}]
 	t.cluster = h.Cluster
 	t.leaderTerm = h.leaderTerm
 	return t
 }
 
-// Kind describes the response that a header belongs to.
-type Kind struct {
-	SameRun    bool // the responding process had started before the call
-	Led        bool // the response depends on a leader
-	NoRevision bool // the service reports no revision
+// ResponseKind describes the response that a header belongs to.
+type ResponseKind struct {
+	SameProcess bool // the responding process had started before the call
+	NeedsLeader bool // the response depends on a leader
+	NoRevision  bool // the service reports no revision
 }
 
-// Answer checks the header of a process's response. floor is Ask's result at the time of the call.
-func (h *Headers) Answer(member, incarnation uint64, got *pb.ResponseHeader, floor Told, kind Kind) *linearizability.Violation {
+// Check checks the header of a process's response. floor is Floor's result at the time of the call.
+func (h *Headers) Check(member, incarnation uint64, got *pb.ResponseHeader, floor HeaderFloor, kind ResponseKind) *linearizability.Violation {
 	violation := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.Broken("headers are true", nil, "member %x responds with the header {%s}: "+format,
-			append([]any{member, linearizability.Text(got)}, args...)...).About(linearizability.Subject{Members: []uint64{member}})
+		return linearizability.NewViolation("headers are true", nil, "member %x responds with the header {%s}: "+format,
+			append([]any{member, linearizability.FormatMessage(got)}, args...)...).WithSubject(linearizability.Subject{Members: []uint64{member}})
 	}
 	switch {
 	case got.GetClusterId() != floor.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:
 		return violation("the member id or cluster id is wrong")
 	case got.GetRaftTerm() > max(h.maxTerm, firstTerm):
 		return violation("no member has reached a term after %d", h.maxTerm)
-	case kind.Led && got.GetRaftTerm() < floor.leaderTerm:
+	case kind.NeedsLeader && got.GetRaftTerm() < floor.leaderTerm:
 		return violation("term %d had a leader before the call", floor.leaderTerm)
-	case kind.SameRun && got.GetRaftTerm() < floor.term:
+	case kind.SameProcess && got.GetRaftTerm() < floor.term:
 		return violation("it had reported term %d before the call", floor.term)
-	case kind.SameRun && !kind.NoRevision && got.GetRevision() < floor.revision:
+	case kind.SameProcess && !kind.NoRevision && got.GetRevision() < floor.revision:
 		return violation("it had reported revision %d before the call", floor.revision)
 	}
 	if h.lastHeader == nil {
-		h.lastHeader = make(map[process]Told)
+		h.lastHeader = make(map[process]HeaderFloor)
 	}
 	proc := process{member, incarnation}
 	t := h.lastHeader[proc]

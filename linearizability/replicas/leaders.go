@@ -13,16 +13,16 @@ type Leaders struct {
 // process is one incarnation of a member.
 type process struct{ member, incarnation uint64 }
 
-// Leads records that a process leads a term. A later process of the same member counts as another
+// Elected records that a process leads a term. A later process of the same member counts as another
 // leader. It can win the same term only if the earlier one led before its own vote was durable.
-func (l *Leaders) Leads(member, incarnation, term uint64) *linearizability.Violation {
+func (l *Leaders) Elected(member, incarnation, term uint64) *linearizability.Violation {
 	if l.byTerm == nil {
 		l.byTerm = make(map[uint64]process)
 	}
 	proc := process{member, incarnation}
 	if first, known := l.byTerm[term]; known && first != proc {
-		return linearizability.Broken("one leader a term", nil, "term %d has two leaders: member %x (incarnation %d) and member %x (incarnation %d)",
-			term, first.member, first.incarnation, member, incarnation).About(subjectOf(member, first.member))
+		return linearizability.NewViolation("one leader a term", nil, "term %d has two leaders: member %x (incarnation %d) and member %x (incarnation %d)",
+			term, first.member, first.incarnation, member, incarnation).WithSubject(subjectOf(member, first.member))
 	}
 	l.byTerm[term] = proc
 	return nil

@@ -36,14 +36,14 @@ func TestReplicasAndDurability(t *testing.T) {
 func TestLeaders(t *testing.T) {
 	var d Leaders
 	for _, l := range []struct{ member, term uint64 }{{1, 2}, {1, 2}, {2, 3}} {
-		if d.Leads(l.member, 1, l.term) != nil {
+		if d.Elected(l.member, 1, l.term) != nil {
 			t.Error("leaders of terms of their own are refused")
 		}
 	}
-	if d.Leads(1, 2, 2) == nil {
+	if d.Elected(1, 2, 2) == nil {
 		t.Error("a member that leads one term in two of its runs goes unnoticed")
 	}
-	if d.Leads(2, 1, 2) == nil {
+	if d.Elected(2, 1, 2) == nil {
 		t.Error("two leaders in one term go unnoticed")
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Authored is the reported author of one version of a key.
-type Authored struct {
+// Author is the reported author of one version of a key.
+type Author struct {
 	Key      []byte
 	Revision int64
 	Known    bool // the author was recorded
@@ -22,24 +22,24 @@ const (
 
 // CheckAuthors checks reported authors against the log. A version's time must be after its call,
 // and before it became visible. recordsAuthors reports whether an entry can record authors.
-func CheckAuthors(t *linearizability.Truth, h linearizability.History, reported []Authored, recordsAuthors func(index uint64) bool) *linearizability.Violation {
+func CheckAuthors(t *linearizability.CommittedLog, h linearizability.History, reported []Author, recordsAuthors func(index uint64) bool) *linearizability.Violation {
 	type position struct {
 		index    uint64
 		position uint32
 	}
 	ops := make(map[position]int)
 	for i := range h {
-		if o := &h[i]; o.Index > 0 && o.Outcome == linearizability.Answered && changedKeys(o.Response) {
+		if o := &h[i]; o.Index > 0 && o.Outcome == linearizability.Succeeded && changedKeys(o.Response) {
 			ops[position{o.Index, o.Position}] = i
 		}
 	}
 	for _, a := range reported {
 		violation := func(format string, args ...any) *linearizability.Violation {
-			return linearizability.Broken(invariantAuthors, nil, "revision %d of key %q: "+format, append([]any{a.Revision, a.Key}, args...)...).
-				About(linearizability.Subject{Revisions: []int64{a.Revision}})
+			return linearizability.NewViolation(invariantAuthors, nil, "revision %d of key %q: "+format, append([]any{a.Revision, a.Key}, args...)...).
+				WithSubject(linearizability.Subject{Revisions: []int64{a.Revision}})
 		}
-		pos := t.PlaceOf(a.Revision)
-		if pos == linearizability.Nowhere {
+		pos := t.PositionOf(a.Revision)
+		if pos == linearizability.NoPosition {
 			return violation("no request in the log created it")
 		}
 		entry := t.Log()[pos]
@@ -54,11 +54,11 @@ func CheckAuthors(t *linearizability.Truth, h linearizability.History, reported 
 		}
 		from := int64(0)
 		if op, known := ops[position{entry.Index, entry.Position}]; known {
-			if n := t.Known(h[op].Call); n > 0 {
-				from = t.When(n - 1).Time
+			if n := t.AppliedByStamp(h[op].Call); n > 0 {
+				from = t.AppliedAt(n - 1).Time
 			}
 		}
-		if until := t.When(pos).Time; a.Time > until || a.Time < from-authorTimeTolerance {
+		if until := t.AppliedAt(pos).Time; a.Time > until || a.Time < from-authorTimeTolerance {
 			return violation("the reported time is %d ns, but it was written between %d and %d", a.Time, from, until)
 		}
 	}

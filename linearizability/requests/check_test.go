@@ -13,12 +13,13 @@ import (
 	"pgregory.net/rapid"
 
 	. "github.com/detcd/detcd/linearizability"
+
 	"github.com/detcd/detcd/linearizability/model"
 	. "github.com/detcd/detcd/linearizability/requests"
 )
 
 func putOp(client int, call, ret, index uint64, key, value string, revision int64) Operation {
-	return Operation{Client: client, Call: call, Return: ret, Index: index, Outcome: Answered,
+	return Operation{Client: client, Call: call, Return: ret, Index: index, Outcome: Succeeded,
 		Request:  &pb.PutRequest{Key: []byte(key), Value: []byte(value)},
 		Response: &pb.PutResponse{Header: &pb.ResponseHeader{Revision: revision}}}
 }
@@ -29,7 +30,7 @@ func getOp(client int, call, ret, index uint64, key, value string, mod, version,
 		resp.Count = 1
 		resp.Kvs = []*mvccpb.KeyValue{{Key: []byte(key), Value: []byte(value), CreateRevision: mod - version + 1, ModRevision: mod, Version: version}}
 	}
-	return Operation{Client: client, Call: call, Return: ret, Index: index, Outcome: Answered,
+	return Operation{Client: client, Call: call, Return: ret, Index: index, Outcome: Succeeded,
 		Request: &pb.RangeRequest{Key: []byte(key)}, Response: resp}
 }
 
@@ -44,7 +45,7 @@ func logOf(h ...Operation) (log []Applied) {
 
 func onePart(int) string { return "a" }
 
-// check runs all checks over a finished history and returns the first promise broken.
+// check runs all checks over a finished history and returns the first violation.
 func check(t testing.TB, log []Applied, h History) *Violation {
 	t.Helper()
 	if v := CheckWitness(log, h); v != nil {
@@ -53,7 +54,7 @@ func check(t testing.TB, log []Applied, h History) *Violation {
 	if v := CheckRevisions(h); v != nil {
 		return v
 	}
-	for _, told := range []History{h, Settle(log, h)} {
+	for _, told := range []History{h, ResolveUnknown(log, h)} {
 		report, v := CheckPorcupine(told, onePart, 10*time.Second)
 		if v != nil {
 			return v
@@ -89,7 +90,7 @@ func TestAnomaliesAreFound(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := CheckWitness(c.log, c.history)
-			if (v != nil) != (c.witness != "") || v != nil && !strings.Contains(v.Promise, c.witness) {
+			if (v != nil) != (c.witness != "") || v != nil && !strings.Contains(v.Invariant, c.witness) {
 				t.Errorf("the witness says %v, want %q", v, c.witness)
 			}
 			report, v := CheckPorcupine(c.history, onePart, 10*time.Second)
@@ -98,11 +99,11 @@ func TestAnomaliesAreFound(t *testing.T) {
 			}
 			if v != nil {
 				var page bytes.Buffer
-				if err := report.Picture(&page); err != nil || page.Len() == 0 {
+				if err := report.Visualize(&page); err != nil || page.Len() == 0 {
 					t.Errorf("no picture: %v", err)
 				}
-			} else if report.Judged != len(c.history) {
-				t.Errorf("judged %d of %d", report.Judged, len(c.history))
+			} else if report.Checked != len(c.history) {
+				t.Errorf("judged %d of %d", report.Checked, len(c.history))
 			}
 		})
 	}
@@ -196,7 +197,7 @@ func drawn(t *rapid.T) ([]Applied, History) {
 		if unanswered("never happens") {
 			h = append(h, Operation{Client: i, Call: at + 50, Return: Never, Request: &pb.PutRequest{Key: k, Value: []byte("never")}})
 		}
-		o := Operation{Client: i, Request: request, Outcome: Answered, Call: at - rapid.Uint64Range(1, 99+100*uint64(min(i, 2))).Draw(t, "before"),
+		o := Operation{Client: i, Request: request, Outcome: Succeeded, Call: at - rapid.Uint64Range(1, 99+100*uint64(min(i, 2))).Draw(t, "before"),
 			Return: at + rapid.Uint64Range(1, 299).Draw(t, "after")}
 		var in *pb.InternalRaftRequest
 		switch r := request.(type) {
@@ -240,7 +241,7 @@ func TestWrongAnswersAreFound(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		log, h := drawn(rt)
 		i := rapid.IntRange(0, len(h)-1).Draw(rt, "victim")
-		if h[i].Outcome != Answered {
+		if h[i].Outcome != Succeeded {
 			rt.Skip("it has no answer")
 		}
 		wrong := proto.Clone(h[i].Response)
@@ -265,14 +266,14 @@ func TestWrongAnswersAreFound(t *testing.T) {
 	})
 }
 
-func TestPorcupineJudgesTheBeginningOfLongHistories(t *testing.T) {
+func TestPorcupineChecksTheBeginningOfLongHistories(t *testing.T) {
 	var h History
 	for i := range 1200 {
 		h = append(h, putOp(1, uint64(2*i+1), uint64(2*i+2), uint64(i+4), "k", fmt.Sprint(i), int64(i+2)))
 	}
 	report, v := CheckPorcupine(h, onePart, 10*time.Second)
-	if v != nil || report.Judged < 400 || report.Judged == len(h) {
-		t.Fatalf("judged %d of %d: %v", report.Judged, len(h), v)
+	if v != nil || report.Checked < 400 || report.Checked == len(h) {
+		t.Fatalf("judged %d of %d: %v", report.Checked, len(h), v)
 	}
 	h[100].Response.(*pb.PutResponse).PrevKv = nil
 	h[100].Request.(*pb.PutRequest).PrevKv = true

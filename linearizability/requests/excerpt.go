@@ -124,7 +124,7 @@ func (e *excerpt) finalStates() stateSet {
 func (e *excerpt) draw(out io.Writer) error {
 	for i := range e.ops {
 		o := e.ops[i].Input.(*linearizability.Operation)
-		e.ops[i].Metadata = fmt.Sprintf("op %d, called at %s, returned at %s", e.origin[i], linearizability.Clock(o.Call), linearizability.Clock(o.Return))
+		e.ops[i].Metadata = fmt.Sprintf("op %d, called at %s, returned at %s", e.origin[i], linearizability.FormatTime(o.Call), linearizability.FormatTime(o.Return))
 	}
 	model := e.search.model()
 	_, info := porcupine.CheckOperationsVerbose(model, e.ops, 0)

@@ -25,17 +25,17 @@ func TestPorcupinesPictureIsOfTheOperationsAroundTheError(t *testing.T) {
 	const wrong = 250
 	h[wrong].Response.(*pb.PutResponse).PrevKv.Value = []byte("never written")
 	report, v := CheckPorcupine(h, onePart, time.Minute)
-	if v == nil || report.Picture == nil {
+	if v == nil || report.Visualize == nil {
 		t.Fatal("the wrong answer goes unnoticed")
 	}
-	if !strings.Contains(v.Story, "op 250: client 1") {
-		t.Errorf("the story does not name the operation:\n%s", v.Story)
+	if !strings.Contains(v.Message, "op 250: client 1") {
+		t.Errorf("the story does not name the operation:\n%s", v.Message)
 	}
 	if len(v.Ops) > 50 || !slices.Contains(v.Ops, wrong) || !slices.Contains(v.Ops, wrong-10) {
 		t.Errorf("it is about these operations: %v", v.Ops)
 	}
 	var page bytes.Buffer
-	if err := report.Picture(&page); err != nil {
+	if err := report.Visualize(&page); err != nil {
 		t.Fatal(err)
 	}
 	if text := page.String(); !strings.Contains(text, "put k=vvv") || strings.Contains(text, strings.Repeat("v", 50)) || !strings.Contains(text, "op 250, called at") {

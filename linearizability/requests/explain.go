@@ -22,20 +22,20 @@ func (w *witness) outcomeViolation(i int, response proto.Message, err error) *li
 	if err != nil {
 		expected = fmt.Sprintf("fail: %q", rpctypes.ErrorDesc(err))
 	} else {
-		expected += linearizability.Text(response)
+		expected += linearizability.FormatMessage(response)
 	}
 	invariant := "linearizability"
 	if isAuthError(err) || isAuthError(o.Err) {
 		invariant = invariantAccess
 	}
-	return linearizability.Broken(invariant, []int{i}, "according to the log, op %d should %s\n%s", i, expected, describe(i, o)).
-		About(linearizability.Subject{Entries: []uint64{o.Index}})
+	return linearizability.NewViolation(invariant, []int{i}, "according to the log, op %d should %s\n%s", i, expected, describe(i, o)).
+		WithSubject(linearizability.Subject{Entries: []uint64{o.Index}})
 }
 
 // responseViolation returns the violation for a response that contradicts the log.
 func (w *witness) responseViolation(i int, want proto.Message) *linearizability.Violation {
 	o := &w.history[i]
-	v := linearizability.Broken("linearizability", []int{i}, "op %d got a wrong response: it contradicts the log at its own position, entry %d\n%s",
+	v := linearizability.NewViolation("linearizability", []int{i}, "op %d got a wrong response: it contradicts the log at its own position, entry %d\n%s",
 		i, o.Index, describe(i, o))
 	w.addDifferences(v, i, want)
 	return v
@@ -45,7 +45,7 @@ func (w *witness) responseViolation(i int, want proto.Message) *linearizability.
 // operation that it had to follow.
 func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizability.Violation {
 	first, stale := v.Ops[0], v.Ops[1]
-	if o := &w.history[stale]; o.Outcome != linearizability.Answered || mayWrite(o.Request) {
+	if o := &w.history[stale]; o.Outcome != linearizability.Succeeded || mayWrite(o.Request) {
 		return v
 	}
 	w.state = w.stateAfter(w.history[first].Index)
@@ -54,7 +54,7 @@ func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizabilit
 	case errors.Is(err, model.ErrNotModelled):
 		return v
 	case err != nil:
-		v.Story += fmt.Sprintf("\nat its correct position, op %d would have failed: %q", stale, rpctypes.ErrorDesc(err))
+		v.Message += fmt.Sprintf("\nat its correct position, op %d would have failed: %q", stale, rpctypes.ErrorDesc(err))
 		return v
 	}
 	w.addDifferences(v, stale, want)
@@ -71,10 +71,10 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 			subject.Revisions = []int64{d.Revision}
 			entry, writer := w.findWriter(d.Revision)
 			if entry != nil {
-				d.Why = fmt.Sprintf("entry %d.%d: %s", entry.Index, entry.Position, linearizability.Text(entry.Request))
+				d.Reason = fmt.Sprintf("entry %d.%d: %s", entry.Index, entry.Position, linearizability.FormatMessage(entry.Request))
 			}
 			if writer >= 0 {
-				d.Why = fmt.Sprintf("op %d, %s", writer, d.Why)
+				d.Reason = fmt.Sprintf("op %d, %s", writer, d.Reason)
 				if writer != i && len(v.Ops) < maxOpsShown {
 					subject.Ops = []int{writer}
 				}
@@ -83,7 +83,7 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 		if d.Key != nil {
 			subject.Keys = []linearizability.Range{{Key: d.Key}}
 		}
-		v.About(subject)
+		v.WithSubject(subject)
 	}
 }
 

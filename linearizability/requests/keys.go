@@ -42,7 +42,7 @@ func (k keys) String() string {
 		if i > 0 {
 			b.WriteByte(' ')
 		}
-		fmt.Fprintf(&b, "%s=%s(v%d)", linearizability.Key(kv.name), linearizability.Value(kv.value), kv.version)
+		fmt.Fprintf(&b, "%s=%s(v%d)", linearizability.FormatKey(kv.name), linearizability.FormatValue(kv.value), kv.version)
 	}
 	return "{" + b.String() + "}"
 }
@@ -54,7 +54,7 @@ func (k keys) find(name []byte) (int, bool) {
 func (k keys) within(from, end []byte) keys {
 	var in keys
 	for _, kv := range k {
-		if linearizability.InSpan(kv.name, from, end) {
+		if linearizability.InRange(kv.name, from, end) {
 			in = append(in, kv)
 		}
 	}
@@ -82,7 +82,7 @@ func (k keys) withoutLease(lease int64) (remaining keys) {
 
 // step returns the states that an operation may lead to, or none if its response is impossible. An
 // operation without a response may also have no effect, unless it is known to be in the log: see
-// Settle.
+// ResolveUnknown.
 func step(k keys, o *linearizability.Operation, output any) []keys {
 	var next []keys
 	switch r := o.Request.(type) {
@@ -159,7 +159,7 @@ func deleteRange(k keys, r *pb.DeleteRangeRequest, resp *pb.DeleteRangeResponse)
 	}
 	to := make(keys, 0, len(k)-len(deleted))
 	for _, kv := range k {
-		if !linearizability.InSpan(kv.name, r.GetKey(), r.GetRangeEnd()) {
+		if !linearizability.InRange(kv.name, r.GetKey(), r.GetRangeEnd()) {
 			to = append(to, kv)
 		}
 	}

@@ -7,32 +7,32 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Wait is a client's wait for the response to any call. Asked is when it sent the request. Times
+// Wait is a client's wait for the response to any call. SentAt is when it sent the request. Times
 // are true times, in nanoseconds.
 type Wait struct {
-	What   string // describes the call
-	Asked  int64
-	Ended  int64 // when the response arrived, or the client gave up
-	Came   bool  // a response arrived
-	Refuse error // the response's error, or nil
+	Description string // describes the call
+	SentAt      int64
+	EndedAt     int64 // when the response arrived, or the client gave up
+	Responded   bool  // a response arrived
+	Err         error // the response's error, or nil
 }
 
-// CheckPrompt checks bounded latency. In a fault-free period, each call gets a response within the
+// CheckLatency checks bounded latency. In a fault-free period, each call gets a response within the
 // bound, and none fails with a timeout or for lack of a leader. At other times, timeouts are
 // allowed. Do not pass calls that wait for other clients, such as Lock.
-func CheckPrompt(waits []Wait, calm linearizability.Calm) *linearizability.Violation {
+func CheckLatency(waits []Wait, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	for _, w := range waits {
-		deadline, ok := calm.Due(w.Asked)
-		if !ok || w.Asked < calm.From {
+		deadline, ok := faultFree.Deadline(w.SentAt)
+		if !ok || w.SentAt < faultFree.From {
 			continue
 		}
 		switch {
-		case w.Ended > deadline:
-			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was called at %s, and had no response by %s",
-				w.What, linearizability.Clock(w.Asked), linearizability.Clock(deadline)).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(deadline)})
-		case w.Came && isAvailabilityError(w.Refuse):
-			return linearizability.Broken("in calm times an answer comes soon", nil, "%s was called at %s, and failed at %s: %v",
-				w.What, linearizability.Clock(w.Asked), linearizability.Clock(w.Ended), w.Refuse).About(linearizability.Subject{From: uint64(w.Asked), Until: uint64(w.Ended)})
+		case w.EndedAt > deadline:
+			return linearizability.NewViolation("without faults, a response comes soon", nil, "%s was called at %s, and had no response by %s",
+				w.Description, linearizability.FormatTime(w.SentAt), linearizability.FormatTime(deadline)).WithSubject(linearizability.Subject{From: uint64(w.SentAt), Until: uint64(deadline)})
+		case w.Responded && isAvailabilityError(w.Err):
+			return linearizability.NewViolation("without faults, a response comes soon", nil, "%s was called at %s, and failed at %s: %v",
+				w.Description, linearizability.FormatTime(w.SentAt), linearizability.FormatTime(w.EndedAt), w.Err).WithSubject(linearizability.Subject{From: uint64(w.SentAt), Until: uint64(w.EndedAt)})
 		}
 	}
 	return nil

@@ -11,28 +11,28 @@ import (
 	"github.com/detcd/detcd/linearizability/requests"
 )
 
-func TestCallsAreAnsweredSoonInCalmTimes(t *testing.T) {
+func TestCallsAreAnsweredSoonInFaultFreeTimes(t *testing.T) {
 	const late = "an answer comes soon"
-	calm := linearizability.Calm{From: 100, To: 200, Within: 10}
+	faultFree := linearizability.FaultFreePeriod{From: 100, To: 200, MaxLatency: 10}
 	for _, c := range []struct {
 		name string
 		wait requests.Wait
 		want string
 	}{
-		{"in time", requests.Wait{Asked: 100, Ended: 110, Came: true}, ""},
-		{"too late", requests.Wait{Asked: 100, Ended: 111, Came: true}, late},
-		{"never", requests.Wait{Asked: 150, Ended: 190}, late},
-		{"the client waits no longer", requests.Wait{Asked: 150, Ended: 155}, ""},
-		{"refused for what it is", requests.Wait{Asked: 150, Ended: 151, Came: true, Refuse: rpctypes.ErrGRPCLeaseNotFound}, ""},
-		{"refused for want of time", requests.Wait{Asked: 150, Ended: 151, Came: true, Refuse: rpctypes.ErrGRPCTimeout}, late},
-		{"refused for want of a leader", requests.Wait{Asked: 150, Ended: 151, Came: true, Refuse: rpctypes.ErrGRPCNoLeader}, late},
-		{"refused by no member", requests.Wait{Asked: 150, Ended: 151, Came: true, Refuse: errors.New("connection refused")}, ""},
-		{"asked before it is calm", requests.Wait{Asked: 99, Ended: 190}, ""},
-		{"it may come after the calm", requests.Wait{Asked: 191, Ended: 300}, ""},
+		{"in time", requests.Wait{SentAt: 100, EndedAt: 110, Responded: true}, ""},
+		{"too late", requests.Wait{SentAt: 100, EndedAt: 111, Responded: true}, late},
+		{"never", requests.Wait{SentAt: 150, EndedAt: 190}, late},
+		{"the client waits no longer", requests.Wait{SentAt: 150, EndedAt: 155}, ""},
+		{"refused for what it is", requests.Wait{SentAt: 150, EndedAt: 151, Responded: true, Err: rpctypes.ErrGRPCLeaseNotFound}, ""},
+		{"refused for want of time", requests.Wait{SentAt: 150, EndedAt: 151, Responded: true, Err: rpctypes.ErrGRPCTimeout}, late},
+		{"refused for want of a leader", requests.Wait{SentAt: 150, EndedAt: 151, Responded: true, Err: rpctypes.ErrGRPCNoLeader}, late},
+		{"refused by no member", requests.Wait{SentAt: 150, EndedAt: 151, Responded: true, Err: errors.New("connection refused")}, ""},
+		{"asked before the fault-free period", requests.Wait{SentAt: 99, EndedAt: 190}, ""},
+		{"it may come after the fault-free period", requests.Wait{SentAt: 191, EndedAt: 300}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			c.wait.What = "a call"
-			logtest.Verdict(t, requests.CheckPrompt([]requests.Wait{c.wait}, calm), c.want)
+			c.wait.Description = "a call"
+			logtest.WantViolation(t, requests.CheckLatency([]requests.Wait{c.wait}, faultFree), c.want)
 		})
 	}
 }

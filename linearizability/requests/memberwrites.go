@@ -7,22 +7,22 @@ import (
 	"github.com/detcd/detcd/linearizability/model"
 )
 
-// Nobody is the client id of operations that WithServed adds.
-const Nobody = -1
+// MemberClient is the client id of operations that WithMemberWrites adds.
+const MemberClient = -1
 
-// WithServed returns h plus one operation for each logged write that a member made itself, for a
-// lease expiry or a lock or election call. The search needs them to explain the changes to keys.
-// Their responses come from t; without those, the search would try every possible effect and not
-// finish. Each has its log position. It begins once all earlier writes were called, and returns
+// WithMemberWrites returns h plus one operation for each logged write that a member made itself,
+// for a lease expiry or a lock or election call. The search needs them to explain the changes to
+// keys. Their responses come from t; without those, the search would try every possible effect and
+// not finish. Each has its log position. It begins once all earlier writes were called, and returns
 // when the first member applied it.
 //
 // A write that may be a client's request of unknown outcome is not added, unless it is a lease
 // revocation or a compaction marked as a member's own.
 //
-// The result is only for CheckPorcupine: CheckWitness would check the log against itself. Settle
-// may run before or after. An added operation belongs to its keys' group, so a lock's keys must
-// share a group with the transactions that they fence.
-func WithServed(t *linearizability.Truth, h linearizability.History) linearizability.History {
+// The result is only for CheckPorcupine: CheckWitness would check the log against itself.
+// ResolveUnknown may run before or after. An added operation belongs to its keys' group, so a
+// lock's keys must share a group with the transactions that they fence.
+func WithMemberWrites(t *linearizability.CommittedLog, h linearizability.History) linearizability.History {
 	writes := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
 	for i := range h {
 		switch o := &h[i]; {
@@ -38,10 +38,10 @@ func WithServed(t *linearizability.Truth, h linearizability.History) linearizabi
 	for pos, a := range t.Log() {
 		if i, claimed := writes.claimed[logPosition{a.Index, a.Position}]; claimed {
 			lastCall = max(lastCall, h[i].Call)
-		} else if t.Answer(pos) != nil && writes.isMemberWrite(a.Request) {
-			applied := t.When(pos).Stamp
-			all = append(all, linearizability.Operation{Client: Nobody, Call: min(lastCall, applied), Return: applied,
-				Request: unwrapRequest(a.Request), Outcome: linearizability.Answered, Response: t.Answer(pos), Index: a.Index, Position: a.Position})
+		} else if t.Response(pos) != nil && writes.isMemberWrite(a.Request) {
+			applied := t.AppliedAt(pos).Stamp
+			all = append(all, linearizability.Operation{Client: MemberClient, Call: min(lastCall, applied), Return: applied,
+				Request: unwrapRequest(a.Request), Outcome: linearizability.Succeeded, Response: t.Response(pos), Index: a.Index, Position: a.Position})
 		}
 	}
 	return all
@@ -58,7 +58,7 @@ func (w *clientWrites) isMemberWrite(r *pb.InternalRaftRequest) bool {
 	switch {
 	case unwrapRequest(r) == nil, r.GetLeaseGrant() != nil:
 		return false
-	case r.GetLeaseRevoke() != nil, r.GetCompaction() != nil && model.ByItself(r):
+	case r.GetLeaseRevoke() != nil, r.GetCompaction() != nil && model.IsInternal(r):
 		return true
 	}
 	return !w.unknown[requestKey(r)]

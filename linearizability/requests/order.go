@@ -35,7 +35,7 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 		}
 		minRank, got := o.rank(&h[highest]), o.rank(&h[i])
 		if got < minRank || got == minRank && o.strict != nil && o.strict(&h[i]) {
-			return linearizability.Broken(o.invariant, []int{highest, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
+			return linearizability.NewViolation(o.invariant, []int{highest, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
 				i, highest, describe(highest, &h[highest]), describe(i, &h[i]))
 		}
 	}

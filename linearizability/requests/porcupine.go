@@ -23,14 +23,14 @@ const (
 
 // Report counts the operations that porcupine checked.
 type Report struct {
-	// Judged operations were checked. Undecided ones are in windows whose search hit the step or
-	// time limit. LeftOut ones exceeded a window's size limit.
-	Judged, Undecided, LeftOut int
+	// Checked operations were checked. Undecided ones are in windows whose search hit the step or
+	// time limit. Skipped ones exceeded a window's size limit.
+	Checked, Undecided, Skipped int
 	// Responses counts the successful responses to clients that a search has confirmed, each once.
 	// Judged also counts operations that were made from the log, or have no response.
 	Responses int
-	// Picture writes the failing group's history as an HTML page. It is nil without a violation.
-	Picture func(io.Writer) error
+	// Visualize writes the failing group's history as an HTML page. It is nil without a violation.
+	Visualize func(io.Writer) error
 }
 
 // CheckPorcupine checks linearizability by search (porcupine's version of Wing and Gong's
@@ -41,7 +41,7 @@ type Report struct {
 //
 // A lease revocation joins every group that may have a key with that lease. Groups are searched
 // separately, so each may linearize it at a different time. Only revocations in the history are
-// known; WithServed adds those that no client requested.
+// known; WithMemberWrites adds those that no client requested.
 //
 // It skips serializable reads, reads of old revisions, compactions and lease grants. Results that
 // depend on a revision are accepted as reported. CheckWitness covers all of these.
@@ -92,7 +92,7 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 	deadline := time.Now().Add(timeout)
 	for _, name := range names {
 		for _, w := range splitWindows(h, groups[name]) {
-			report.LeftOut += w.dropped
+			report.Skipped += w.dropped
 			remaining := time.Until(deadline)
 			if remaining <= 0 {
 				report.Undecided += w.newOps
@@ -102,9 +102,9 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 			result := porcupine.CheckOperationsTimeout(s.model(), w.ops, remaining)
 			switch {
 			case result == porcupine.Ok:
-				report.Judged += w.newOps
+				report.Checked += w.newOps
 				for i, op := range w.ops {
-					if op.Output != nil && op.ClientId != Nobody {
+					if op.Output != nil && op.ClientId != MemberClient {
 						confirmed[w.origin[i]] = true
 					}
 				}
@@ -113,8 +113,8 @@ func CheckPorcupine(h linearizability.History, group func(i int) string, timeout
 				report.Undecided += w.newOps
 			default:
 				failure := w.findExcerpt()
-				report.Picture = failure.draw
-				return report, linearizability.Broken("linearizability (porcupine)", failure.origin, "%s", failure.describe(h, len(w.ops), name))
+				report.Visualize = failure.draw
+				return report, linearizability.NewViolation("linearizability (porcupine)", failure.origin, "%s", failure.describe(h, len(w.ops), name))
 			}
 		}
 	}
@@ -145,14 +145,14 @@ func leasesOf(h linearizability.History, ops []int) map[int64]bool {
 // isModelled reports whether porcupine checks an operation. One with neither a response nor an
 // effect is irrelevant.
 func isModelled(o *linearizability.Operation) bool {
-	if o.Outcome == linearizability.Refused || mayBeStale(o.Request) {
+	if o.Outcome == linearizability.Rejected || mayBeStale(o.Request) {
 		return false
 	}
 	switch r := o.Request.(type) {
 	case *pb.RangeRequest:
-		return o.Outcome == linearizability.Answered && r.GetRevision() <= 0
+		return o.Outcome == linearizability.Succeeded && r.GetRevision() <= 0
 	case *pb.TxnRequest:
-		return o.Outcome == linearizability.Answered || !isReadOnly(r)
+		return o.Outcome == linearizability.Succeeded || !isReadOnly(r)
 	case *pb.PutRequest, *pb.DeleteRangeRequest, *pb.LeaseRevokeRequest:
 		return true
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	. "github.com/detcd/detcd/linearizability"
+
 	"github.com/detcd/detcd/linearizability/model"
 	. "github.com/detcd/detcd/linearizability/requests"
 )
@@ -17,7 +18,7 @@ func replay(t testing.TB, requests ...proto.Message) (log []Applied, h History) 
 	t.Helper()
 	state := model.New()
 	for i, request := range requests {
-		o := Operation{Client: 1, Call: uint64(2*i + 1), Return: uint64(2*i + 2), Request: request, Outcome: Answered, Index: uint64(len(log) + 3)}
+		o := Operation{Client: 1, Call: uint64(2*i + 1), Return: uint64(2*i + 2), Request: request, Outcome: Succeeded, Index: uint64(len(log) + 3)}
 		in := &pb.InternalRaftRequest{}
 		switch r := request.(type) {
 		case *pb.PutRequest:
@@ -82,7 +83,7 @@ func TestPorcupineKnowsEtcdsOddAnswers(t *testing.T) {
 
 const longEnough = 10 * time.Second
 
-func TestLongHistoriesAreJudgedInWindows(t *testing.T) {
+func TestLongHistoriesAreCheckedInWindows(t *testing.T) {
 	var requests []proto.Message
 	whole := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("b")}
 	for i := range 700 {
@@ -93,7 +94,7 @@ func TestLongHistoriesAreJudgedInWindows(t *testing.T) {
 	}
 	_, h := replay(t, requests...)
 	report, v := CheckPorcupine(h, onePart, longEnough)
-	if v != nil || report.Judged != len(h) || report.LeftOut+report.Undecided != 0 {
+	if v != nil || report.Checked != len(h) || report.Skipped+report.Undecided != 0 {
 		t.Fatalf("%+v, %v", report, v)
 	}
 	last := h[len(h)-1].Response.(*pb.RangeResponse)
@@ -109,7 +110,7 @@ func TestLongHistoriesAreJudgedInWindows(t *testing.T) {
 		}
 	}
 	report, v = CheckPorcupine(uncut, onePart, longEnough)
-	if v != nil || report.LeftOut == 0 || report.Judged+report.LeftOut != len(uncut) {
+	if v != nil || report.Skipped == 0 || report.Checked+report.Skipped != len(uncut) {
 		t.Errorf("%+v of %d, %v", report, len(uncut), v)
 	}
 }
@@ -119,7 +120,7 @@ func TestAWindowHandsOnWhatIsPending(t *testing.T) {
 		&pb.PutRequest{Key: []byte("k"), Value: []byte("two")}, &pb.RangeRequest{Key: []byte("k")})
 	h[2].Call, h[2].Return, h[2].Outcome, h[2].Response, h[2].Index = 1, Never, Unknown, nil, 0
 	h[0].Call = 2
-	if report, v := CheckPorcupine(h, onePart, longEnough); v != nil || report.Judged != len(h) {
+	if report, v := CheckPorcupine(h, onePart, longEnough); v != nil || report.Checked != len(h) {
 		t.Errorf("a write that was pending for long is forgotten: %+v, %v", report, v)
 	}
 }
@@ -131,24 +132,24 @@ func TestSettleTellsWhatBecameOfWrites(t *testing.T) {
 	}
 	h[0] = lost("happened")
 	h = append(h, lost("never"))
-	settled := Settle(log, h)
+	settled := ResolveUnknown(log, h)
 	if o := settled[0]; o.Outcome != Unknown || o.Index != log[0].Index || o.Return != h[1].Return {
 		t.Errorf("the write that happened: %+v", o)
 	}
-	if o := settled[2]; o.Outcome != Refused {
+	if o := settled[2]; o.Outcome != Rejected {
 		t.Errorf("the write that never happened: %+v", o)
 	}
 	if h[2].Outcome != Unknown || h[0].Return != Never {
 		t.Error("the history itself was changed")
 	}
-	twins := Settle(log, append(h, lost("happened")))
+	twins := ResolveUnknown(log, append(h, lost("happened")))
 	if twins[0].Return != Never || twins[3].Outcome != Unknown {
 		t.Error("nobody can know which of two equal writes happened")
 	}
 }
 
 // Writes that nobody got an answer to, and that the log holds, have happened: the search need not try without each of them.
-func TestManyLostWritesAreJudged(t *testing.T) {
+func TestManyLostWritesAreChecked(t *testing.T) {
 	requests := []proto.Message{&pb.LeaseGrantRequest{ID: 7, TTL: 5}}
 	for i := range 30 {
 		requests = append(requests, &pb.PutRequest{Key: []byte{'a', byte('A' + i)}, Lease: 7})
@@ -158,7 +159,7 @@ func TestManyLostWritesAreJudged(t *testing.T) {
 	for i := range h[:len(h)-1] {
 		h[i].Call, h[i].Return, h[i].Outcome, h[i].Response, h[i].Index = 1, Never, Unknown, nil, 0
 	}
-	if report, v := CheckPorcupine(Settle(log, h), onePart, longEnough); v != nil || report.Judged != len(h)-1 || report.Undecided != 0 {
+	if report, v := CheckPorcupine(ResolveUnknown(log, h), onePart, longEnough); v != nil || report.Checked != len(h)-1 || report.Undecided != 0 {
 		t.Errorf("%+v, %v", report, v)
 	}
 }

@@ -2,8 +2,8 @@
 // and revisions.
 //
 // CheckWitness uses the log positions that members report, and checks whole responses.
-// CheckPorcupine instead searches for an order that explains the responses; Settle and WithServed
-// give it facts from the log. CheckRevisions reads only headers.
+// CheckPorcupine instead searches for an order that explains the responses; ResolveUnknown and
+// WithMemberWrites give it facts from the log. CheckRevisions reads only headers.
 package requests
 
 import (
@@ -52,8 +52,8 @@ func mayWrite(m proto.Message) bool {
 	return isAuthWrite(m)
 }
 
-// Writes reports whether a request may write. Only such requests are logged.
-func Writes(m proto.Message) bool { return mayWrite(m) }
+// MayWrite reports whether a request may write. Only such requests are logged.
+func MayWrite(m proto.Message) bool { return mayWrite(m) }
 
 // isReadOnly reports whether a transaction has no write in any branch.
 func isReadOnly(r *pb.TxnRequest) bool {
@@ -104,13 +104,13 @@ func headerOf(m proto.Message) *pb.ResponseHeader {
 func describe(i int, o *linearizability.Operation) string {
 	result := o.Outcome.String()
 	switch {
-	case o.Outcome == linearizability.Answered:
-		result = linearizability.Text(o.Response)
+	case o.Outcome == linearizability.Succeeded:
+		result = linearizability.FormatMessage(o.Response)
 	case o.Err != nil:
 		result += ": " + rpctypes.ErrorDesc(o.Err)
 	}
 	if o.Return != linearizability.Never {
-		result += ", at " + linearizability.Clock(o.Return)
+		result += ", at " + linearizability.FormatTime(o.Return)
 	}
 	position := ""
 	switch {
@@ -120,12 +120,12 @@ func describe(i int, o *linearizability.Operation) string {
 		position = fmt.Sprintf(" (from the state after entry %d)", o.Index)
 	}
 	return fmt.Sprintf("  op %d: client %d calls member %x at %s: %s → %s%s",
-		i, o.Client, o.Member, linearizability.Clock(o.Call), linearizability.Text(o.Request), result, position)
+		i, o.Client, o.Member, linearizability.FormatTime(o.Call), linearizability.FormatMessage(o.Request), result, position)
 }
 
 // unwrapRequest returns the client request inside a logged one, or nil.
 func unwrapRequest(r *pb.InternalRaftRequest) proto.Message {
-	if m := model.InLog(r); m != nil {
+	if m := model.ClientRequest(r); m != nil {
 		return m
 	}
 	return unwrapAuthWrite(r)

@@ -22,7 +22,7 @@ func CheckRevisions(h linearizability.History) *linearizability.Violation {
 	writes := make(map[int64]int)
 	for i := range h {
 		revision := headerOf(h[i].Response).GetRevision()
-		if h[i].Outcome != linearizability.Answered || revision == 0 {
+		if h[i].Outcome != linearizability.Succeeded || revision == 0 {
 			continue
 		}
 		withRevision = append(withRevision, i)
@@ -30,8 +30,8 @@ func CheckRevisions(h linearizability.History) *linearizability.Violation {
 			continue
 		}
 		if j, taken := writes[revision]; taken {
-			return linearizability.Broken(invariantRevisions, []int{j, i}, "ops %d and %d both wrote revision %d", j, i, revision).
-				About(linearizability.Subject{Revisions: []int64{revision}})
+			return linearizability.NewViolation(invariantRevisions, []int{j, i}, "ops %d and %d both wrote revision %d", j, i, revision).
+				WithSubject(linearizability.Subject{Revisions: []int64{revision}})
 		}
 		writes[revision] = i
 	}

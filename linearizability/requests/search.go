@@ -63,9 +63,9 @@ func (s *search) model() porcupine.Model {
 		DescribeOperation: func(input, output any) string {
 			response := "?"
 			if m, answered := output.(proto.Message); answered {
-				response = linearizability.Text(m)
+				response = linearizability.FormatMessage(m)
 			}
-			return shorten(linearizability.Text(input.(*linearizability.Operation).Request)) + " → " + shorten(response)
+			return shorten(linearizability.FormatMessage(input.(*linearizability.Operation).Request)) + " → " + shorten(response)
 		},
 		DescribeOperationMetadata: func(metadata any) string { return fmt.Sprint(metadata) },
 		DescribeState:             func(a any) string { return a.(stateSet).String() },

@@ -50,13 +50,13 @@ func (w *witness) unrequestedViolation(a *linearizability.Applied, reqKey string
 	subject := linearizability.Subject{Entries: []uint64{a.Index}}
 	duplicate := ""
 	for i := range w.history {
-		if o := &w.history[i]; o.Outcome == linearizability.Answered && o.Index > 0 && mayWrite(o.Request) && requestKey(wrapRequest(o.Request)) == reqKey {
+		if o := &w.history[i]; o.Outcome == linearizability.Succeeded && o.Index > 0 && mayWrite(o.Request) && requestKey(wrapRequest(o.Request)) == reqKey {
 			subject.Ops, subject.Entries = append(subject.Ops, i), append(subject.Entries, o.Index)
 			duplicate = fmt.Sprintf("; op %d made an equal request, which was acknowledged as entry %d.%d", i, o.Index, o.Position)
 		}
 	}
-	return linearizability.Broken("nothing happens unasked, or twice", unknown, "no request accounts for entry %d.%d of the log: %s%s",
-		a.Index, a.Position, linearizability.Text(a.Request), duplicate).About(subject)
+	return linearizability.NewViolation("nothing happens unasked, or twice", unknown, "no request accounts for entry %d.%d of the log: %s%s",
+		a.Index, a.Position, linearizability.FormatMessage(a.Request), duplicate).WithSubject(subject)
 }
 
 // firstUnmatched matches unclaimed positions with equal requests of unknown outcome, and returns

@@ -35,7 +35,7 @@ func wrapAuthWrite(m proto.Message) *pb.InternalRaftRequest {
 	case *pb.AuthUserAddRequest:
 		add := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions()}
 		if !r.GetOptions().GetNoPassword() {
-			add.HashedPassword = cmp.Or(hashFor(r.GetPassword(), r.GetHashedPassword()), model.HashOf(""))
+			add.HashedPassword = cmp.Or(hashFor(r.GetPassword(), r.GetHashedPassword()), model.HashPassword(""))
 		}
 		m = add
 	case *pb.AuthUserChangePasswordRequest:
@@ -54,7 +54,7 @@ func wrapAuthWrite(m proto.Message) *pb.InternalRaftRequest {
 // hashFor returns a request's password hash, or "" if it has neither password nor hash.
 func hashFor(password, hashedPassword string) string {
 	if password != "" {
-		return model.HashOf(password)
+		return model.HashPassword(password)
 	}
 	hash, _ := base64.StdEncoding.DecodeString(hashedPassword) // invalid ones never reach the log
 	return string(hash)
@@ -62,7 +62,7 @@ func hashFor(password, hashedPassword string) string {
 
 // matchable returns a hash if some password matches it, and else "".
 func matchable(hash string) string {
-	if strings.HasPrefix(hash, model.HashOf("")) {
+	if strings.HasPrefix(hash, model.HashPassword("")) {
 		return hash
 	}
 	return ""
@@ -107,5 +107,5 @@ func isAuthError(err error) bool {
 // isEquivalentAuthError reports whether o's error may replace the model's. A member that has not
 // learned that authentication is enabled again treats a stale token as missing.
 func isEquivalentAuthError(o *linearizability.Operation, want error) bool {
-	return o.By.User != "" && containsError([]error{rpctypes.ErrGRPCInvalidAuthToken}, want) && containsError([]error{rpctypes.ErrGRPCUserEmpty}, o.Err)
+	return o.Caller.User != "" && containsError([]error{rpctypes.ErrGRPCInvalidAuthToken}, want) && containsError([]error{rpctypes.ErrGRPCUserEmpty}, o.Err)
 }

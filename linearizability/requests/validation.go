@@ -23,24 +23,24 @@ type Limits struct {
 
 const invariantValidation = "a request is refused for what is wrong with it"
 
-// CheckShapes checks stateless validation: exactly the invalid requests fail it, with a matching
-// error, and none reaches the log.
-func CheckShapes(log []linearizability.Applied, h linearizability.History, l Limits) *linearizability.Violation {
+// CheckValidation checks stateless validation: exactly the invalid requests fail it, with a
+// matching error, and none reaches the log.
+func CheckValidation(log []linearizability.Applied, h linearizability.History, l Limits) *linearizability.Violation {
 	for i := range h {
 		o := &h[i]
 		errs := l.validate(o.Request)
 		switch {
-		case o.Outcome == linearizability.Answered && len(errs) > 0:
-			return linearizability.Broken(invariantValidation, []int{i}, "op %d succeeded, but is invalid: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
-		case o.Outcome == linearizability.Refused && o.Index == 0 && isValidationError(o.Err) && !containsError(errs, o.Err):
-			return linearizability.Broken(invariantValidation, []int{i}, "op %d failed with a validation error that does not apply to it\n%s", i, describe(i, o))
+		case o.Outcome == linearizability.Succeeded && len(errs) > 0:
+			return linearizability.NewViolation(invariantValidation, []int{i}, "op %d succeeded, but is invalid: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
+		case o.Outcome == linearizability.Rejected && o.Index == 0 && isValidationError(o.Err) && !containsError(errs, o.Err):
+			return linearizability.NewViolation(invariantValidation, []int{i}, "op %d failed with a validation error that does not apply to it\n%s", i, describe(i, o))
 		}
 	}
 	for _, a := range log {
 		if m := unwrapRequest(a.Request); m != nil {
 			if errs := l.validate(m); len(errs) > 0 {
-				return linearizability.Broken(invariantValidation, nil, "entry %d.%d is invalid, and should not have reached the log: %s: %s", a.Index, a.Position,
-					rpctypes.ErrorDesc(errs[0]), linearizability.Text(m))
+				return linearizability.NewViolation(invariantValidation, nil, "entry %d.%d is invalid, and should not have reached the log: %s: %s", a.Index, a.Position,
+					rpctypes.ErrorDesc(errs[0]), linearizability.FormatMessage(m))
 			}
 		}
 	}

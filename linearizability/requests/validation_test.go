@@ -45,17 +45,17 @@ func TestWhatIsWrongWithARequestHasItRefused(t *testing.T) {
 	} {
 		limits := Limits{TxnOps: 3, RequestBytes: 90}
 		for _, answer := range []error{nil, rpctypes.ErrGRPCEmptyKey, rpctypes.ErrGRPCDuplicateKey, rpctypes.ErrGRPCTooManyOps, c.fault} {
-			o := Operation{Request: c.request, Outcome: Answered, Err: answer}
+			o := Operation{Request: c.request, Outcome: Succeeded, Err: answer}
 			if answer != nil {
-				o.Outcome = Refused
+				o.Outcome = Rejected
 			}
-			if v := CheckShapes(nil, History{o}, limits); (v == nil) != (answer == c.fault) {
+			if v := CheckValidation(nil, History{o}, limits); (v == nil) != (answer == c.fault) {
 				t.Errorf("%s, answered with %v: %v", c.name, answer, v)
 			}
 		}
 	}
 	log := []Applied{{Index: 4, Request: &pb.InternalRaftRequest{Put: &pb.PutRequest{}}}}
-	if CheckShapes(log, nil, Limits{TxnOps: 2, RequestBytes: 90}) == nil {
+	if CheckValidation(log, nil, Limits{TxnOps: 2, RequestBytes: 90}) == nil {
 		t.Error("a put without a key is in the log, and nobody noticed")
 	}
 }

@@ -80,11 +80,11 @@ func (w *window) fill(h linearizability.History, ops []int, cut uint64) {
 				w.newOps--
 				continue
 			}
-		case o.Outcome == linearizability.Answered:
+		case o.Outcome == linearizability.Succeeded:
 			p.Output = o.Response
 			p.Return = int64(o.Return)
 		default:
-			p.Return = int64(o.Return) // see Settle
+			p.Return = int64(o.Return) // see ResolveUnknown
 		}
 		w.ops, w.origin = append(w.ops, p), append(w.origin, i)
 	}
@@ -93,11 +93,11 @@ func (w *window) fill(h linearizability.History, ops []int, cut uint64) {
 // isFullRead reports whether a response shows all current keys and values in [minKey, maxKey].
 func isFullRead(o *linearizability.Operation, minKey, maxKey []byte) bool {
 	r, ok := o.Request.(*pb.RangeRequest)
-	if !ok || o.Outcome != linearizability.Answered || r.GetRevision() > 0 || r.GetKeysOnly() || r.GetCountOnly() || hasRevisionFilter(r) {
+	if !ok || o.Outcome != linearizability.Succeeded || r.GetRevision() > 0 || r.GetKeysOnly() || r.GetCountOnly() || hasRevisionFilter(r) {
 		return false
 	}
 	complete := !o.Response.(*pb.RangeResponse).GetMore()
-	return complete && linearizability.InSpan(minKey, r.GetKey(), r.GetRangeEnd()) && linearizability.InSpan(maxKey, r.GetKey(), r.GetRangeEnd())
+	return complete && linearizability.InRange(minKey, r.GetKey(), r.GetRangeEnd()) && linearizability.InRange(maxKey, r.GetKey(), r.GetRangeEnd())
 }
 
 // stateFromRange returns the state that a full read shows.

@@ -8,9 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability/model"
-
 	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -29,13 +28,13 @@ import (
 // times contradict it. CheckPorcupine ignores positions, and covers the rest. A request that is
 // applied twice is missed if an equal one of unknown outcome can account for the duplicate.
 func CheckWitness(log []linearizability.Applied, h linearizability.History) *linearizability.Violation {
-	return CheckWitnessServing(log, h, func(*pb.InternalRaftRequest) bool { return false })
+	return CheckWitnessWithMemberWrites(log, h, func(*pb.InternalRaftRequest) bool { return false })
 }
 
-// CheckWitnessServing is CheckWitness for runs in which members also write for lock and election
-// calls, which are not in the history. served reports whether a logged request may be such a write.
-// Package locks checks that they were requested.
-func CheckWitnessServing(log []linearizability.Applied, h linearizability.History, served func(*pb.InternalRaftRequest) bool) *linearizability.Violation {
+// CheckWitnessWithMemberWrites is CheckWitness for runs in which members also write for lock and
+// election calls, which are not in the history. served reports whether a logged request may be such
+// a write. The locks package checks that they were requested.
+func CheckWitnessWithMemberWrites(log []linearizability.Applied, h linearizability.History, served func(*pb.InternalRaftRequest) bool) *linearizability.Violation {
 	w := witness{log: log, history: h, state: model.New(), claimed: make(map[logPosition]int, len(h)), served: served}
 	for _, check := range []func() *linearizability.Violation{w.checkLogOrder, w.claimPositions, w.replay, w.checkAllRequested, w.checkRealTime} {
 		if v := check(); v != nil {
@@ -49,8 +48,8 @@ func CheckWitnessServing(log []linearizability.Applied, h linearizability.Histor
 func (w *witness) checkLogOrder() *linearizability.Violation {
 	for i := 1; i < len(w.log); i++ {
 		if a, b := w.log[i-1], w.log[i]; (logPosition{a.Index, a.Position}).compare(logPosition{b.Index, b.Position}) >= 0 {
-			return linearizability.Broken("linearizability", nil, "the log has entry %d.%d after entry %d.%d", b.Index, b.Position, a.Index, a.Position).
-				About(linearizability.Subject{Entries: []uint64{a.Index, b.Index}})
+			return linearizability.NewViolation("linearizability", nil, "the log has entry %d.%d after entry %d.%d", b.Index, b.Position, a.Index, a.Position).
+				WithSubject(linearizability.Subject{Entries: []uint64{a.Index, b.Index}})
 		}
 	}
 	return nil
@@ -110,13 +109,13 @@ func (w *witness) claimPositions() *linearizability.Violation {
 	for i := range w.history {
 		o := &w.history[i]
 		if o.Outcome == linearizability.Unknown || o.Index == 0 {
-			if mayBeStale(o.Request) && (o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && isStateError(o.Err)) {
+			if mayBeStale(o.Request) && (o.Outcome == linearizability.Succeeded || o.Outcome == linearizability.Rejected && isStateError(o.Err)) {
 				// A newly bootstrapped member serves the empty state before the first entry.
 				w.reads = append(w.reads, i)
 				continue
 			}
-			if o.Outcome == linearizability.Answered || o.Outcome == linearizability.Refused && isStateError(o.Err) {
-				return linearizability.Broken("linearizability", []int{i}, "the response depends on the state, but has no log position:\n%s", describe(i, o))
+			if o.Outcome == linearizability.Succeeded || o.Outcome == linearizability.Rejected && isStateError(o.Err) {
+				return linearizability.NewViolation("linearizability", []int{i}, "the response depends on the state, but has no log position:\n%s", describe(i, o))
 			}
 			continue
 		}
@@ -126,8 +125,8 @@ func (w *witness) claimPositions() *linearizability.Violation {
 		}
 		pos := logPosition{o.Index, o.Position}
 		if other, taken := w.claimed[pos]; taken {
-			return linearizability.Broken("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, pos.index, pos.position,
-				describe(other, &w.history[other]), describe(i, o)).About(linearizability.Subject{Entries: []uint64{pos.index}})
+			return linearizability.NewViolation("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, pos.index, pos.position,
+				describe(other, &w.history[other]), describe(i, o)).WithSubject(linearizability.Subject{Entries: []uint64{pos.index}})
 		}
 		w.claimed[pos] = i
 	}
@@ -157,11 +156,11 @@ func (w *witness) replay() *linearizability.Violation {
 			continue
 		}
 		// Use the client's identity, not the one in the log.
-		response, err := w.state.ApplyFor(w.history[i].By, a.Request)
+		response, err := w.state.ApplyFor(w.history[i].Caller, a.Request)
 		found++
 		if want := wrapRequest(w.history[i].Request); !sameRequest(want, a.Request) {
-			return linearizability.Broken("linearizability", []int{i}, "entry %d.%d of the log differs from the request of op %d: %s\n%s", a.Index, a.Position, i,
-				linearizability.Text(a.Request), describe(i, &w.history[i])).About(linearizability.Subject{Entries: []uint64{a.Index}})
+			return linearizability.NewViolation("linearizability", []int{i}, "entry %d.%d of the log differs from the request of op %d: %s\n%s", a.Index, a.Position, i,
+				linearizability.FormatMessage(a.Request), describe(i, &w.history[i])).WithSubject(linearizability.Subject{Entries: []uint64{a.Index}})
 		}
 		if v := w.checkResponse(i, response, err); v != nil {
 			return v
@@ -195,15 +194,15 @@ func (w *witness) missingWriteViolation() *linearizability.Violation {
 	for i := range w.history {
 		o := &w.history[i]
 		if pos := (logPosition{o.Index, o.Position}); w.claimed[pos] == i && mayWrite(o.Request) && o.Index > 0 && !inLog[pos] {
-			return linearizability.Broken("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, pos.index, pos.position, describe(i, o)).
-				About(linearizability.Subject{Entries: []uint64{pos.index}})
+			return linearizability.NewViolation("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, pos.index, pos.position, describe(i, o)).
+				WithSubject(linearizability.Subject{Entries: []uint64{pos.index}})
 		}
 	}
 	panic("linearizability: a write is missing and can't be found")
 }
 
 func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
-	if err := w.state.May(o.By, o.Request); err != nil {
+	if err := w.state.Authorize(o.Caller, o.Request); err != nil {
 		return nil, err
 	}
 	switch r := o.Request.(type) {
@@ -212,7 +211,7 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 	case *pb.TxnRequest:
 		return w.state.Read(&pb.InternalRaftRequest{Txn: r})
 	case *pb.HashKVRequest:
-		if before := w.state.HashKVBefore(r); before != nil && o.Outcome == linearizability.Answered && o.Response.(*pb.HashKVResponse).GetCompactRevision() == before.GetCompactRevision() {
+		if before := w.state.HashKVBefore(r); before != nil && o.Outcome == linearizability.Succeeded && o.Response.(*pb.HashKVResponse).GetCompactRevision() == before.GetCompactRevision() {
 			return before, nil // the member cached it
 		}
 		resp, err := w.state.HashKV(r)
@@ -224,15 +223,15 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 		*inspectpb.BackupStateRequest:
 		return w.expectedStatus(o.Response), nil
 	case *inspectpb.UsageRequest:
-		return w.state.Usage(o.By, r, responseAs[*inspectpb.UsageResponse](o)), nil
+		return w.state.Usage(o.Caller, r, responseAs[*inspectpb.UsageResponse](o)), nil
 	case *inspectpb.FindRequest:
-		return w.state.Find(o.By, r, responseAs[*inspectpb.FindResponse](o)), nil
+		return w.state.Find(o.Caller, r, responseAs[*inspectpb.FindResponse](o)), nil
 	case *inspectpb.HistoryRequest:
-		return w.state.History(o.By, r, responseAs[*inspectpb.HistoryResponse](o)), nil
+		return w.state.History(o.Caller, r, responseAs[*inspectpb.HistoryResponse](o)), nil
 	case *inspectpb.ActivityRequest:
-		return w.state.Activity(o.By, responseAs[*inspectpb.ActivityResponse](o)), nil
+		return w.state.Activity(o.Caller, responseAs[*inspectpb.ActivityResponse](o)), nil
 	}
-	return w.state.AskUsers(o.Request)
+	return w.state.ReadAuth(o.Request)
 }
 
 // responseAs returns an operation's response, or nil if it has none of type M.
@@ -244,7 +243,7 @@ func responseAs[M proto.Message](o *linearizability.Operation) M {
 // checkResponse compares an operation's result with the model's.
 func (w *witness) checkResponse(i int, response proto.Message, err error) *linearizability.Violation {
 	o := &w.history[i]
-	if (err == nil) != (o.Outcome == linearizability.Answered) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !isEquivalentAuthError(o, err) {
+	if (err == nil) != (o.Outcome == linearizability.Succeeded) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !isEquivalentAuthError(o, err) {
 		return w.outcomeViolation(i, response, err)
 	}
 	if err == nil && !sameResponse(o.Response, response) {

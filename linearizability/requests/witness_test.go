@@ -23,7 +23,7 @@ func stale(o Operation) Operation {
 }
 
 func refused(call, index uint64, r *pb.PutRequest, err error) Operation {
-	return Operation{Client: 9, Call: call, Return: call + 1, Request: r, Outcome: Refused, Err: err, Index: index}
+	return Operation{Client: 9, Call: call, Return: call + 1, Request: r, Outcome: Rejected, Err: err, Index: index}
 }
 
 func TestWitnessAccountsForTheLog(t *testing.T) {
@@ -57,7 +57,7 @@ func TestWitnessAccountsForTheLog(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := CheckWitness(c.log, c.history)
-			if (v != nil) != (c.want != "") || v != nil && !strings.Contains(v.Promise, c.want) {
+			if (v != nil) != (c.want != "") || v != nil && !strings.Contains(v.Invariant, c.want) {
 				t.Errorf("the witness says %v, want %q", v, c.want)
 			}
 		})
@@ -85,7 +85,7 @@ func TestWitnessKnowsOrder(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := CheckWitness(c.log, c.history)
-			if (v != nil) != (c.want != "") || v != nil && !strings.Contains(v.Promise, c.want) {
+			if (v != nil) != (c.want != "") || v != nil && !strings.Contains(v.Invariant, c.want) {
 				t.Errorf("the witness says %v, want %q", v, c.want)
 			}
 		})
@@ -101,7 +101,7 @@ func TestATxnMayBeStaleByEtcdsRule(t *testing.T) {
 		ops  []*pb.RequestOp
 		may  bool
 	}{{"serializable ranges", []*pb.RequestOp{past}, true}, {"nothing", nil, true}, {"a txn inside", []*pb.RequestOp{past, nested}, false}} {
-		o := Operation{Client: 3, Call: 5, Return: 6, Index: 4, Outcome: Answered, Request: &pb.TxnRequest{Failure: c.ops},
+		o := Operation{Client: 3, Call: 5, Return: 6, Index: 4, Outcome: Succeeded, Request: &pb.TxnRequest{Failure: c.ops},
 			Response: &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 2}, Succeeded: true}}
 		if v := CheckWitness(logOf(w1, w2), History{w1, w2, o}); (v == nil) != c.may {
 			t.Errorf("%s: may be stale: %v, but the witness says %v", c.name, c.may, v)

@@ -1,4 +1,4 @@
 package space
 
-// CheckBound lets tests show a truth that no model would make.
+// CheckBound lets tests pass a log that no model would make.
 var CheckBound = checkBound

@@ -15,7 +15,7 @@ import (
 
 // CheckReserve checks NOSPACE alarms that have a reserve. Stored data stays within the reserve, and
 // writes that fit it succeed.
-func CheckReserve(t *linearizability.Truth, h linearizability.History) *linearizability.Violation {
+func CheckReserve(t *linearizability.CommittedLog, h linearizability.History) *linearizability.Violation {
 	if v := checkBound(t.Log(), t); v != nil {
 		return v
 	}
@@ -72,14 +72,14 @@ type ceiling struct {
 // checkBound sums the stored bytes after each request of log, which t has replayed. The model
 // decides which writes succeed, so this also checks the model. Tombstones are not counted, so
 // deletions are unlimited.
-func checkBound(log []linearizability.Applied, t *linearizability.Truth) *linearizability.Violation {
+func checkBound(log []linearizability.Applied, t *linearizability.CommittedLog) *linearizability.Violation {
 	stored := usage{current: map[string]currentSize{}}
 	var ceilings []ceiling
 	for pos, a := range log {
-		if t.Answer(pos) == nil {
+		if t.Response(pos) == nil {
 			continue // the request failed
 		}
-		for _, e := range t.ChangesOf(pos) {
+		for _, e := range t.EventsOf(pos) {
 			stored.applyEvent(e)
 		}
 		if c := a.Request.GetCompaction(); c != nil {
@@ -87,7 +87,7 @@ func checkBound(log []linearizability.Applied, t *linearizability.Truth) *linear
 		}
 		if r := a.Request.GetAlarm(); r.GetAlarm() == pb.AlarmType_NOSPACE {
 			i := slices.IndexFunc(ceilings, func(c ceiling) bool { return c.member == r.GetMemberID() })
-			reserve := model.Lent(r)
+			reserve := model.ReserveBytes(r)
 			switch {
 			case r.GetAction() == pb.AlarmRequest_ACTIVATE && i < 0 && reserve > 0:
 				ceilings = append(ceilings, ceiling{r.GetMemberID(), stored.bytes + reserve, pos})
@@ -97,9 +97,9 @@ func checkBound(log []linearizability.Applied, t *linearizability.Truth) *linear
 		}
 		for _, c := range ceilings {
 			if stored.bytes > c.bytes {
-				return linearizability.Broken("what is stored with the space used up stays within the reserve", nil,
-					"after %s %d bytes of values are stored, and no more than %d may be: member %x raised the alarm at %s", t.At(pos), stored.bytes, c.bytes, c.member, t.At(c.raisedPos)).
-					About(linearizability.Subject{Entries: []uint64{log[c.raisedPos].Index, a.Index}})
+				return linearizability.NewViolation("what is stored with the space used up stays within the reserve", nil,
+					"after %s %d bytes of values are stored, and no more than %d may be: member %x raised the alarm at %s", t.FormatPosition(pos), stored.bytes, c.bytes, c.member, t.FormatPosition(c.raisedPos)).
+					WithSubject(linearizability.Subject{Entries: []uint64{log[c.raisedPos].Index, a.Index}})
 			}
 		}
 	}
@@ -116,12 +116,12 @@ type rejection struct {
 // checkRejections checks that some state justifies each rejection. That state is no older than any
 // visible at the call, and no newer than the response. While an alarm is about to be raised, any
 // write may be rejected.
-func checkRejections(t *linearizability.Truth, h linearizability.History) *linearizability.Violation {
+func checkRejections(t *linearizability.CommittedLog, h linearizability.History) *linearizability.Violation {
 	var pending []rejection
 	for i := range h {
 		o := &h[i]
-		if r := wrapStoringRequest(o.Request); r != nil && o.Outcome == linearizability.Refused && o.Index == 0 && errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
-			pending = append(pending, rejection{i, t.Known(o.Call), t.Known(o.Return), r})
+		if r := wrapStoringRequest(o.Request); r != nil && o.Outcome == linearizability.Rejected && o.Index == 0 && errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
+			pending = append(pending, rejection{i, t.AppliedByStamp(o.Call), t.AppliedByStamp(o.Return), r})
 		}
 	}
 	state := model.New()
@@ -130,12 +130,12 @@ func checkRejections(t *linearizability.Truth, h linearizability.History) *linea
 			r := &pending[i]
 			switch o := &h[r.op]; {
 			case n < r.from:
-			case mayReject(state, o.By, r.request):
+			case mayReject(state, o.Caller, r.request):
 				pending = slices.Delete(pending, i, i+1)
 				i--
 			case n == r.to:
-				return linearizability.Broken("with the space used up, updates go on within the reserve", []int{r.op},
-					"op %d failed with NOSPACE, but every state between its call and its response accepts it: %s", r.op, linearizability.Text(o.Request))
+				return linearizability.NewViolation("with the space used up, updates go on within the reserve", []int{r.op},
+					"op %d failed with NOSPACE, but every state between its call and its response accepts it: %s", r.op, linearizability.FormatMessage(o.Request))
 			}
 		}
 		if n < len(t.Log()) {

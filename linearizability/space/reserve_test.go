@@ -31,11 +31,11 @@ func TestReserve_IsABound(t *testing.T) {
 		2500: "",
 		1500: "what is stored with the space used up stays within the reserve",
 	} {
-		log := logtest.Logged(entries...)
-		truth := linearizability.NewTruth(log, logtest.Each) // in which nobody has raised an alarm
+		log := logtest.NewLog(entries...)
+		committedLog := linearizability.NewCommittedLog(log, logtest.ApplyTime) // in which nobody has raised an alarm
 		seen := slices.Clone(log)
 		seen[raised].Request = &pb.InternalRaftRequest{Alarm: raise(reserve)}
-		logtest.Verdict(t, CheckBound(seen, truth), want)
+		logtest.WantViolation(t, CheckBound(seen, committedLog), want)
 	}
 }
 
@@ -55,9 +55,9 @@ func TestReserve_WhoIsRefusedForNoReason(t *testing.T) {
 		{"a new key", raise(1000), logtest.Put("b", ""), ""},
 		{"an update, and no alarm is up yet", &pb.AlarmRequest{}, update, ""},
 	} {
-		log := logtest.Logged(logtest.Put("a", "0"), c.alarm, logtest.Put("a", "0"))
-		refused := linearizability.Operation{Call: 550, Return: 650, Request: c.request, Outcome: linearizability.Refused, Err: rpctypes.ErrGRPCNoSpace}
+		log := logtest.NewLog(logtest.Put("a", "0"), c.alarm, logtest.Put("a", "0"))
+		refused := linearizability.Operation{Call: 550, Return: 650, Request: c.request, Outcome: linearizability.Rejected, Err: rpctypes.ErrGRPCNoSpace}
 		t.Log(c.what)
-		logtest.Verdict(t, CheckReserve(linearizability.NewTruth(log, logtest.Each), linearizability.History{refused}), c.want)
+		logtest.WantViolation(t, CheckReserve(linearizability.NewCommittedLog(log, logtest.ApplyTime), linearizability.History{refused}), c.want)
 	}
 }

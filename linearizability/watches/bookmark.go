@@ -14,9 +14,9 @@ func checkBookmarks(w *parsedWatch) *linearizability.Violation {
 		for _, e := range m.events {
 			switch {
 			case revisionOf(e) <= bookmark:
-				return w.eventViolation(e, m.stamp, "bookmarkable", "a progress notification at %s had revision %d, but is followed by %s", linearizability.Clock(bookmarkStamp), bookmark, linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "bookmarkable", "a progress notification at %s had revision %d, but is followed by %s", linearizability.FormatTime(bookmarkStamp), bookmark, linearizability.FormatMessage(e))
 			case m.complete && revisionOf(e) > m.revision:
-				return w.eventViolation(e, m.stamp, "bookmarkable", "the header at %s has revision %d, which is older than its event %s", linearizability.Clock(m.stamp), m.revision, linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "bookmarkable", "the header at %s has revision %d, which is older than its event %s", linearizability.FormatTime(m.stamp), m.revision, linearizability.FormatMessage(e))
 			}
 		}
 		if m.isBookmark() && m.revision > bookmark {

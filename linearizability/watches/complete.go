@@ -21,18 +21,18 @@ func checkNoneMissed(w *parsedWatch) *linearizability.Violation {
 
 // checkComplete checks that all events up to a revision arrived in complete responses.
 func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizability.Violation {
-	received := make(map[linearizability.EventName]bool)
+	received := make(map[linearizability.EventKey]bool)
 	for i := range w.responses {
 		for _, e := range w.responses[i].events {
-			received[linearizability.NameEvent(e)] = received[linearizability.NameEvent(e)] || w.responses[i].complete
+			received[linearizability.EventKeyOf(e)] = received[linearizability.EventKeyOf(e)] || w.responses[i].complete
 		}
 	}
 	for _, e := range w.expected {
 		if revisionOf(e) > upTo {
 			break
 		}
-		if !received[linearizability.NameEvent(e)] {
-			return w.eventViolation(e, 0, invariant, "it should be complete up to revision %d, but has missed %s", upTo, linearizability.Text(e))
+		if !received[linearizability.EventKeyOf(e)] {
+			return w.eventViolation(e, 0, invariant, "it should be complete up to revision %d, but has missed %s", upTo, linearizability.FormatMessage(e))
 		}
 	}
 	return nil
@@ -40,7 +40,7 @@ func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizabili
 
 // CheckCaughtUp checks that every live watch has delivered all events up to the final revision.
 // Call it at the end of a run, long enough after the faults have healed.
-func CheckCaughtUp(t *linearizability.Truth, watches []*Record, final int64) *linearizability.Violation {
+func CheckCaughtUp(t *linearizability.CommittedLog, watches []*Record, final int64) *linearizability.Violation {
 	for i, r := range watches {
 		w, v := parseWatch(t, i, r)
 		switch {

@@ -16,11 +16,12 @@ const (
 	reasonDuplicateID = "mvcc: duplicate watch ID provided on the WatchStream"
 )
 
-// Behind is the cancel reason of a member that cannot verify a token because it has no leader.
-const Behind = "rpc error: code = Unavailable desc = detcd: the member does not know yet what the token rests on; try again"
+// ReasonNoLeader is the cancel reason of a member that cannot verify a token because it has no
+// leader.
+const ReasonNoLeader = "rpc error: code = Unavailable desc = detcd: the member does not know yet what the token rests on; try again"
 
-// Forbidden reports whether a cancel reason is an authentication or permission error.
-func Forbidden(reason string) bool {
+// IsAuthReason reports whether a cancel reason is an authentication or permission error.
+func IsAuthReason(reason string) bool {
 	for _, err := range []error{rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
 		if reason == err.Error() {
 			return true
@@ -29,9 +30,9 @@ func Forbidden(reason string) bool {
 	return false
 }
 
-// Wrong reports whether the request is invalid: its range is empty, or its start revision is
+// IsInvalid reports whether the request is invalid: its range is empty, or its start revision is
 // negative.
-func (re *Record) Wrong() bool { return len(re.rejectReasons()) > 0 }
+func (re *Record) IsInvalid() bool { return len(re.rejectReasons()) > 0 }
 
 // rejectReasons returns the reasons to reject the request, regardless of other watches.
 func (re *Record) rejectReasons() (reasons []string) {
@@ -48,7 +49,7 @@ func (re *Record) rejectReasons() (reasons []string) {
 // checkCreation checks that a watch gets the requested id, or else one that is unused on its
 // stream. A request is rejected exactly if it is invalid or its id is in use. The rejection gives
 // the reason, and has no id.
-func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
+func checkCreation(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		taken := make(map[int64]bool)
 		for _, received := range stream.lifecycleResponses() {
@@ -62,19 +63,19 @@ func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability
 				reasons = append(reasons, reasonDuplicateID)
 			}
 			switch id := r.GetWatchId(); {
-			case Forbidden(r.GetCancelReason()), r.GetCancelReason() == Behind:
+			case IsAuthReason(r.GetCancelReason()), r.GetCancelReason() == ReasonNoLeader:
 				// package access checks these
 			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
-				return received.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.Clock(received.Stamp), r.GetCancelReason())
+				return received.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.FormatTime(received.Stamp), r.GetCancelReason())
 			case r.GetCanceled() && id != -1:
-				return received.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.Clock(received.Stamp), id)
+				return received.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.FormatTime(received.Stamp), id)
 			case r.GetCanceled():
 			case len(reasons) > 0:
-				return received.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.Clock(received.Stamp), reasons)
+				return received.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.FormatTime(received.Stamp), reasons)
 			case requestedID != 0 && id != requestedID:
-				return received.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.Clock(received.Stamp), id)
+				return received.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.FormatTime(received.Stamp), id)
 			case taken[id]:
-				return received.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.Clock(received.Stamp), id)
+				return received.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.FormatTime(received.Stamp), id)
 			default:
 				taken[id] = true
 			}
@@ -87,10 +88,10 @@ func checkCreation(t *linearizability.Truth, watches []*Record) *linearizability
 type streamWatches []*parsedWatch
 
 // groupByStream groups watches by stream, in order of each stream's first watch.
-func groupByStream(t *linearizability.Truth, watches []*Record) (streams []streamWatches) {
+func groupByStream(t *linearizability.CommittedLog, watches []*Record) (streams []streamWatches) {
 	streamIndex := make(map[*Stream]int) // never ranged
 	for i, r := range watches {
-		w := &parsedWatch{Record: r, truth: t, index: i}
+		w := &parsedWatch{Record: r, committedLog: t, index: i}
 		n, ok := streamIndex[r.Stream]
 		if !ok || r.Stream == nil {
 			n = len(streams)
@@ -104,14 +105,14 @@ func groupByStream(t *linearizability.Truth, watches []*Record) (streams []strea
 
 // lifecycleResponse is a response that creates or cancels a watch.
 type lifecycleResponse struct {
-	Told
+	Received
 	watch *parsedWatch
 }
 
 // lifecycleResponses returns those of all the stream's watches, in order.
 func (s streamWatches) lifecycleResponses() (all []lifecycleResponse) {
 	for _, w := range s {
-		for _, received := range w.Told {
+		for _, received := range w.Responses {
 			if received.Response.GetCreated() || freesID(received) {
 				all = append(all, lifecycleResponse{received, w})
 			}

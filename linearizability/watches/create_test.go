@@ -11,14 +11,14 @@ import (
 )
 
 // refused is the answer to a request that is refused.
-func refused(stamp uint64, reason string) Told {
+func refused(stamp uint64, reason string) Received {
 	told := created(stamp, 4)
 	told.Response.Canceled, told.Response.CancelReason, told.Response.WatchId = true, reason, -1
 	return told
 }
 
 // withID is created or canceled of a watch with an id.
-func withID(told Told, id int64) Told {
+func withID(told Received, id int64) Received {
 	told.Response.WatchId = id
 	return told
 }
@@ -31,7 +31,7 @@ func TestWatchesAreCreatedAsAsked(t *testing.T) {
 		id       int64  // asked for
 		key, end string // of the range
 		start    int64
-		answer   Told
+		answer   Received
 		want     string
 	}{
 		{"with an id", 7, "z", "", 0, withID(created(661, 4), 7), ""},
@@ -51,10 +51,10 @@ func TestWatchesAreCreatedAsAsked(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			stream := &Stream{}
-			first := &Record{Stream: stream, Call: 640, Request: &pb.WatchCreateRequest{Key: []byte("z"), WatchId: 5}, Told: []Told{withID(created(641, 4), 5)}}
-			then := &Record{Stream: stream, Call: 660, Told: []Told{c.answer},
+			first := &Record{Stream: stream, Call: 640, Request: &pb.WatchCreateRequest{Key: []byte("z"), WatchId: 5}, Responses: []Received{withID(created(641, 4), 5)}}
+			then := &Record{Stream: stream, Call: 660, Responses: []Received{c.answer},
 				Request: &pb.WatchCreateRequest{Key: []byte(c.key), RangeEnd: []byte(c.end), StartRevision: c.start, WatchId: c.id}}
-			Verdict(t, Check(NewTruth(watchLog(), Each), []*Record{first, then}), c.want)
+			WantViolation(t, Check(NewCommittedLog(watchLog(), ApplyTime), []*Record{first, then}), c.want)
 		})
 	}
 }
@@ -63,21 +63,21 @@ func TestCancelsAreAnsweredInOrder(t *testing.T) {
 	const unanswered = "a cancel is answered"
 	for _, c := range []struct {
 		name string
-		end  []Told // of the first watch
-		call uint64 // for the second
+		end  []Received // of the first watch
+		call uint64     // for the second
 		want string
 	}{
-		{"it has ended", []Told{withID(canceled(655, 4, 0), 5)}, 660, ""},
+		{"it has ended", []Received{withID(canceled(655, 4, 0), 5)}, 660, ""},
 		{"it has not", nil, 660, unanswered},
-		{"it ends later", []Told{withID(canceled(662, 4, 0), 5)}, 660, unanswered},
+		{"it ends later", []Received{withID(canceled(662, 4, 0), 5)}, 660, unanswered},
 		{"the other was asked for before", nil, 649, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			stream := &Stream{}
 			request := &pb.WatchCreateRequest{Key: []byte("z")}
-			first := &Record{Stream: stream, Call: 640, Request: request, CancelCall: 650, Told: append([]Told{withID(created(641, 4), 5)}, c.end...)}
-			then := &Record{Stream: stream, Call: c.call, Request: request, Told: []Told{withID(created(661, 4), 6)}}
-			Verdict(t, Check(NewTruth(watchLog(), Each), []*Record{first, then}), c.want)
+			first := &Record{Stream: stream, Call: 640, Request: request, CancelCall: 650, Responses: append([]Received{withID(created(641, 4), 5)}, c.end...)}
+			then := &Record{Stream: stream, Call: c.call, Request: request, Responses: []Received{withID(created(661, 4), 6)}}
+			WantViolation(t, Check(NewCommittedLog(watchLog(), ApplyTime), []*Record{first, then}), c.want)
 		})
 	}
 }

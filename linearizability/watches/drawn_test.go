@@ -12,6 +12,7 @@ import (
 
 	. "github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/logtest"
+
 	"github.com/detcd/detcd/linearizability/model"
 	. "github.com/detcd/detcd/linearizability/watches"
 )
@@ -33,7 +34,7 @@ func drawnLog(t *rapid.T) (log []Applied, after []int64) {
 		default:
 			requests = append(requests, Put(k, string(rune('A'+i))))
 		}
-		log = Logged(requests...)
+		log = NewLog(requests...)
 		_, _ = state.Apply(log[i].Request)
 		after = append(after, state.Revision())
 	}
@@ -87,11 +88,11 @@ func (s *server) say(upTo, head, compacted int64) {
 	for s.w.Request.Fragment && len(batch) > 1 && rapid.Bool().Draw(s.t, "cut here") {
 		told := tell(s.stamp, head, batch[0])
 		told.Response.Fragment = true
-		s.w.Told = append(s.w.Told, told)
+		s.w.Responses = append(s.w.Responses, told)
 		batch = batch[1:]
 	}
 	if len(batch) > 0 {
-		s.w.Told = append(s.w.Told, tell(s.stamp, head, batch...))
+		s.w.Responses = append(s.w.Responses, tell(s.stamp, head, batch...))
 	}
 }
 
@@ -106,7 +107,7 @@ func drawnWatch(t *rapid.T, log []Applied, after []int64, resumes *Record) *Reco
 	w := &Record{Request: &pb.WatchCreateRequest{Key: []byte("a"), PrevKv: rapid.Bool().Draw(t, "prev"), Fragment: rapid.Bool().Draw(t, "fragment")}}
 	if resumes != nil {
 		w.Request = proto.Clone(resumes.Request).(*pb.WatchCreateRequest)
-		w.Resumes, w.Request.StartRevision = resumes, resumes.Next()
+		w.Resumes, w.Request.StartRevision = resumes, resumes.NextRevision()
 	} else {
 		w.Request.RangeEnd = []byte(rapid.SampledFrom([]string{"", "c", "\x00"}).Draw(t, "end"))
 		w.Request.StartRevision = rapid.Int64Range(0, 10).Draw(t, "start")
@@ -115,29 +116,29 @@ func drawnWatch(t *rapid.T, log []Applied, after []int64, resumes *Record) *Reco
 		}
 	}
 	at := rapid.IntRange(0, len(log)-1).Draw(t, "created after")
-	if resumes != nil && len(resumes.Told) > 0 {
-		at = max(at, int(resumes.Told[len(resumes.Told)-1].Stamp/100)-4)
+	if resumes != nil && len(resumes.Responses) > 0 {
+		at = max(at, int(resumes.Responses[len(resumes.Responses)-1].Stamp/100)-4)
 	}
-	s := &server{t: t, events: state.Events(), w: w, next: w.Request.StartRevision, stamp: Each(log[at].Index).Stamp + 1}
+	s := &server{t: t, events: state.Events(), w: w, next: w.Request.StartRevision, stamp: ApplyTime(log[at].Index).Stamp + 1}
 	w.Call = s.stamp - 1
-	w.Told = append(w.Told, created(s.stamp, after[at]))
+	w.Responses = append(w.Responses, created(s.stamp, after[at]))
 	if s.next == 0 {
 		s.next = after[at] + 1
 	}
 	for ; at < len(log); at++ {
-		s.stamp = Each(log[at].Index).Stamp + 10
+		s.stamp = ApplyTime(log[at].Index).Stamp + 10
 		switch rapid.IntRange(0, 5).Draw(t, "then") {
 		case 0: // slow
 		case 1:
 			return w // cut off
 		default:
 			if s.next < compacted[at] && s.missed(after[at]) {
-				w.Told = append(w.Told, canceled(s.stamp, after[at], compacted[at]))
+				w.Responses = append(w.Responses, canceled(s.stamp, after[at], compacted[at]))
 				return w
 			}
 			s.say(rapid.Int64Range(max(s.next-1, after[at]-2), max(s.next-1, after[at])).Draw(t, "up to"), after[at], compacted[at])
 			if s.next == after[at]+1 && rapid.Bool().Draw(t, "bookmark") {
-				w.Told = append(w.Told, tell(s.stamp+1, after[at]))
+				w.Responses = append(w.Responses, tell(s.stamp+1, after[at]))
 			}
 		}
 	}
@@ -149,10 +150,10 @@ func TestRightWatchesPass(t *testing.T) {
 		log, after := drawnLog(t)
 		first := drawnWatch(t, log, after, nil)
 		watches := []*Record{first}
-		if last := first.Told[len(first.Told)-1].Response; !last.Canceled {
+		if last := first.Responses[len(first.Responses)-1].Response; !last.Canceled {
 			watches = append(watches, drawnWatch(t, log, after, first))
 		}
-		if v := Check(NewTruth(log, Each), watches); v != nil {
+		if v := Check(NewCommittedLog(log, ApplyTime), watches); v != nil {
 			t.Fatalf("a right watch is taken for wrong: %v", v)
 		}
 	})
@@ -168,12 +169,12 @@ func TestWrongWatchesAreFound(t *testing.T) {
 		var w *Record
 		for range 10 { // most are told too little
 			w, spots = drawnWatch(t, log, after, nil), nil
-			for i, told := range w.Told {
+			for i, told := range w.Responses {
 				for n := range told.Response.Events {
 					spots = append(spots, spot{i, n})
 				}
 			}
-			if len(spots) >= 2 && !w.Told[len(w.Told)-1].Response.Fragment {
+			if len(spots) >= 2 && !w.Responses[len(w.Responses)-1].Response.Fragment {
 				break
 			}
 			spots = nil
@@ -183,7 +184,7 @@ func TestWrongWatchesAreFound(t *testing.T) {
 		}
 		changed++
 		at := rapid.SampledFrom(spots[:len(spots)-1]).Draw(t, "victim")
-		r := w.Told[at.told].Response
+		r := w.Responses[at.told].Response
 		e := r.Events[at.event]
 		change := rapid.SampledFrom([]string{"drop", "repeat", "repeat at the end", "value", "revision", "swap"}).Draw(t, "change")
 		switch change {
@@ -192,17 +193,17 @@ func TestWrongWatchesAreFound(t *testing.T) {
 		case "repeat":
 			r.Events = slices.Insert(r.Events, at.event, e)
 		case "repeat at the end":
-			w.Told = append(w.Told, tell(w.Told[len(w.Told)-1].Stamp, after[len(after)-1], e))
+			w.Responses = append(w.Responses, tell(w.Responses[len(w.Responses)-1].Stamp, after[len(after)-1], e))
 		case "value":
 			e.Kv.Value = append(e.Kv.Value, '!')
 		case "revision":
 			e.Kv.ModRevision++
 		case "swap":
 			next := spots[slices.Index(spots, at)+1]
-			other := w.Told[next.told].Response
+			other := w.Responses[next.told].Response
 			r.Events[at.event], other.Events[next.event] = other.Events[next.event], e
 		}
-		if Check(NewTruth(log, Each), []*Record{w}) == nil {
+		if Check(NewCommittedLog(log, ApplyTime), []*Record{w}) == nil {
 			t.Fatalf("%s at %v goes unnoticed in %v", change, at, w)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// CheckPrompt checks watch latency against the bound of a fault-free period:
+// CheckLatency checks watch latency against the bound of a fault-free period:
 //
 //   - A watch is created or canceled soon after the request.
 //   - An event arrives soon after it happens, or after the watch is created.
@@ -19,49 +19,49 @@ import (
 //     etcd, a stream with a watch that starts in the future need not respond.
 //
 // The watches must also pass Check.
-func CheckPrompt(t *linearizability.Truth, watches []*Record, calm linearizability.Calm) *linearizability.Violation {
+func CheckLatency(t *linearizability.CommittedLog, watches []*Record, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
-		shared, calm := stream[0].Stream, calm
+		shared, faultFree := stream[0].Stream, faultFree
 		if shared == nil {
 			continue
 		}
-		if shared.Left != 0 {
-			calm.To = min(calm.To, shared.Left)
+		if shared.ClosedAt != 0 {
+			faultFree.To = min(faultFree.To, shared.ClosedAt)
 		}
-		if _, ok := calm.Due(0); !ok {
+		if _, ok := faultFree.Deadline(0); !ok {
 			continue
 		}
-		if v := stream.checkLatency(t, calm); v != nil {
+		if v := stream.checkLatency(t, faultFree); v != nil {
 			return v
 		}
 	}
 	return nil
 }
 
-func (s streamWatches) checkLatency(t *linearizability.Truth, calm linearizability.Calm) *linearizability.Violation {
+func (s streamWatches) checkLatency(t *linearizability.CommittedLog, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	for _, unparsed := range s {
 		w, v := parseWatch(t, unparsed.index, unparsed.Record)
 		if v != nil {
 			return v
 		}
-		for _, check := range []func(linearizability.Calm) *linearizability.Violation{w.checkCreateAndCancelLatency, w.checkEventLatency, w.checkProgressNotify} {
-			if v := check(calm); v != nil {
+		for _, check := range []func(linearizability.FaultFreePeriod) *linearizability.Violation{w.checkCreateAndCancelLatency, w.checkEventLatency, w.checkProgressNotify} {
+			if v := check(faultFree); v != nil {
 				return v
 			}
 		}
 	}
 	responses := s.progressResponses()
-	for _, requestedAt := range s[0].Stream.ProgressAsked {
-		deadline, ok := calm.Due(requestedAt)
-		if !ok || requestedAt < calm.From || !s.mustReportProgress(t, calm, requestedAt, deadline) {
+	for _, requestedAt := range s[0].Stream.ProgressRequests {
+		deadline, ok := faultFree.Deadline(requestedAt)
+		if !ok || requestedAt < faultFree.From || !s.mustReportProgress(t, faultFree, requestedAt, deadline) {
 			continue
 		}
-		i := slices.IndexFunc(responses, func(a Told) bool {
-			return a.Time > requestedAt && a.Time <= deadline && a.Response.GetHeader().GetRevision() >= t.RevisionBy(requestedAt)
+		i := slices.IndexFunc(responses, func(a Received) bool {
+			return a.Time > requestedAt && a.Time <= deadline && a.Response.GetHeader().GetRevision() >= t.RevisionByTime(requestedAt)
 		})
 		if i < 0 {
 			return s[0].violation("prompt", "its stream got a progress request at %s, and did not respond by %s with revision %d or later",
-				linearizability.Clock(requestedAt), linearizability.Clock(deadline), t.RevisionBy(requestedAt))
+				linearizability.FormatTime(requestedAt), linearizability.FormatTime(deadline), t.RevisionByTime(requestedAt))
 		}
 		responses = responses[i+1:]
 	}
@@ -72,26 +72,26 @@ const never = int64(1<<63 - 1)
 
 // endedAt returns when the client received the canceled response.
 func (re *Record) endedAt() int64 {
-	if n := len(re.Told); n > 0 && re.Told[n-1].Response.GetCanceled() {
-		return re.Told[n-1].Time
+	if n := len(re.Responses); n > 0 && re.Responses[n-1].Response.GetCanceled() {
+		return re.Responses[n-1].Time
 	}
 	return never
 }
 
 // createdAt returns when the client received the created response.
 func (re *Record) createdAt() int64 {
-	if len(re.Told) > 0 {
-		return re.Told[0].Time
+	if len(re.Responses) > 0 {
+		return re.Responses[0].Time
 	}
 	return never
 }
 
-func (w *parsedWatch) checkCreateAndCancelLatency(calm linearizability.Calm) *linearizability.Violation {
-	if deadline, ok := calm.Due(w.Asked); ok && w.createdAt() > deadline {
-		return w.violation("prompt", "it was requested at %s, and not created by %s", linearizability.Clock(w.Asked), linearizability.Clock(deadline))
+func (w *parsedWatch) checkCreateAndCancelLatency(faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+	if deadline, ok := faultFree.Deadline(w.SentAt); ok && w.createdAt() > deadline {
+		return w.violation("prompt", "it was requested at %s, and not created by %s", linearizability.FormatTime(w.SentAt), linearizability.FormatTime(deadline))
 	}
-	if deadline, ok := calm.Due(w.CancelAsked); ok && w.CancelCall > 0 && w.endedAt() > deadline {
-		return w.violation("prompt", "its cancel request at %s had no response by %s", linearizability.Clock(w.CancelAsked), linearizability.Clock(deadline))
+	if deadline, ok := faultFree.Deadline(w.CancelSentAt); ok && w.CancelCall > 0 && w.endedAt() > deadline {
+		return w.violation("prompt", "its cancel request at %s had no response by %s", linearizability.FormatTime(w.CancelSentAt), linearizability.FormatTime(deadline))
 	}
 	return nil
 }
@@ -99,52 +99,52 @@ func (w *parsedWatch) checkCreateAndCancelLatency(calm linearizability.Calm) *li
 // activeUntil returns when the watch's obligation to deliver ends.
 func (re *Record) activeUntil() int64 {
 	if re.CancelCall > 0 {
-		return min(re.CancelAsked, re.endedAt())
+		return min(re.CancelSentAt, re.endedAt())
 	}
 	return re.endedAt()
 }
 
 // checkEventLatency assumes that the received events are the expected ones, in order: see Check.
-func (w *parsedWatch) checkEventLatency(calm linearizability.Calm) *linearizability.Violation {
+func (w *parsedWatch) checkEventLatency(faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
 	var receivedAt []int64 // by event
-	for _, received := range w.Told {
+	for _, received := range w.Responses {
 		for range received.Response.GetEvents() {
 			receivedAt = append(receivedAt, received.Time)
 		}
 	}
 	for i, e := range w.expected {
-		happened := w.truth.Made(revisionOf(e)).Time
-		deadline, ok := calm.Due(max(happened, w.createdAt()))
+		happened := w.committedLog.CreatedAt(revisionOf(e)).Time
+		deadline, ok := faultFree.Deadline(max(happened, w.createdAt()))
 		if !ok || deadline >= w.activeUntil() {
 			return nil // no later event has a deadline either
 		}
 		if i >= len(receivedAt) || receivedAt[i] > deadline {
-			return w.eventViolation(e, uint64(deadline), "prompt", "it had not delivered by %s an event from %s: %s", linearizability.Clock(deadline), linearizability.Clock(happened), linearizability.Text(e))
+			return w.eventViolation(e, uint64(deadline), "prompt", "it had not delivered by %s an event from %s: %s", linearizability.FormatTime(deadline), linearizability.FormatTime(happened), linearizability.FormatMessage(e))
 		}
 	}
 	return nil
 }
 
-func (w *parsedWatch) checkProgressNotify(calm linearizability.Calm) *linearizability.Violation {
-	if !w.Request.GetProgressNotify() || !w.created || w.firstRevision > w.truth.RevisionBy(calm.From)+1 {
+func (w *parsedWatch) checkProgressNotify(faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+	if !w.Request.GetProgressNotify() || !w.created || w.firstRevision > w.committedLog.RevisionByTime(faultFree.From)+1 {
 		return nil
 	}
-	due := w.Stream.Due
+	due := w.Stream.NotifyDue
 	for i := 1; i < len(due); i++ {
-		deadline, ok := calm.Due(due[i])
-		if !ok || deadline >= w.activeUntil() || due[i-1] < max(calm.From, w.createdAt()) {
+		deadline, ok := faultFree.Deadline(due[i])
+		if !ok || deadline >= w.activeUntil() || due[i-1] < max(faultFree.From, w.createdAt()) {
 			continue
 		}
 		if !w.receivedBetween(due[i-1], deadline, func(r *pb.WatchResponse) bool { return r.GetWatchId() != -1 }) {
 			return w.violation("prompt", "progress notifications were due at %s and %s, but nothing arrived from the first until %s",
-				linearizability.Clock(due[i-1]), linearizability.Clock(due[i]), linearizability.Clock(deadline))
+				linearizability.FormatTime(due[i-1]), linearizability.FormatTime(due[i]), linearizability.FormatTime(deadline))
 		}
 	}
 	return nil
 }
 
 func (re *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) bool) bool {
-	for _, received := range re.Told {
+	for _, received := range re.Responses {
 		if received.Time > from && received.Time <= to && match(received.Response) {
 			return true
 		}
@@ -154,9 +154,9 @@ func (re *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) 
 
 // mustReportProgress reports whether a stream must respond to a progress request: it has a watch
 // throughout, and none that may start in the future.
-func (s streamWatches) mustReportProgress(t *linearizability.Truth, calm linearizability.Calm, from, to int64) (required bool) {
+func (s streamWatches) mustReportProgress(t *linearizability.CommittedLog, faultFree linearizability.FaultFreePeriod, from, to int64) (required bool) {
 	for _, w := range s {
-		if w.Request.GetStartRevision() > t.RevisionBy(calm.From)+1 && w.Asked <= to && w.endedAt() >= from {
+		if w.Request.GetStartRevision() > t.RevisionByTime(faultFree.From)+1 && w.SentAt <= to && w.endedAt() >= from {
 			return false
 		}
 		required = required || w.createdAt() < from && w.activeUntil() > to
@@ -166,14 +166,14 @@ func (s streamWatches) mustReportProgress(t *linearizability.Truth, calm lineari
 
 // progressResponses returns the stream's responses to progress requests, in order. Each appears in
 // every watch's record.
-func (s streamWatches) progressResponses() (all []Told) {
+func (s streamWatches) progressResponses() (all []Received) {
 	for _, w := range s {
-		for _, received := range w.Told {
+		for _, received := range w.Responses {
 			if received.Response.GetWatchId() == -1 && !received.Response.GetCreated() {
 				all = append(all, received)
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b Told) int { return cmp.Compare(a.Stamp, b.Stamp) })
-	return slices.CompactFunc(all, func(a, b Told) bool { return a.Stamp == b.Stamp })
+	slices.SortFunc(all, func(a, b Received) int { return cmp.Compare(a.Stamp, b.Stamp) })
+	return slices.CompactFunc(all, func(a, b Received) bool { return a.Stamp == b.Stamp })
 }

@@ -10,15 +10,15 @@ import (
 // filters. No event may arrive before a member has applied it. See also checkPrevKV.
 func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 	for _, m := range w.responses {
-		newest := w.truth.RevisionAt(m.stamp)
+		newest := w.committedLog.RevisionByStamp(m.stamp)
 		for _, e := range m.events {
 			switch {
 			case !w.matches(e):
-				return w.eventViolation(e, m.stamp, "filterable", "its range or filters exclude %s", linearizability.Text(e))
-			case w.truth.Find(e) == nil:
+				return w.eventViolation(e, m.stamp, "filterable", "its range or filters exclude %s", linearizability.FormatMessage(e))
+			case w.committedLog.FindEvent(e) == nil:
 				return w.unknownEventViolation(e, m.stamp)
 			case revisionOf(e) > newest:
-				return w.eventViolation(e, m.stamp, "nothing before it happened", "at %s revision %d was the latest, but it delivers %s", linearizability.Clock(m.stamp), newest, linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "nothing before it happened", "at %s revision %d was the latest, but it delivers %s", linearizability.FormatTime(m.stamp), newest, linearizability.FormatMessage(e))
 			}
 		}
 	}
@@ -28,8 +28,8 @@ func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 // unknownEventViolation returns the violation for an event that is not in the log. It includes the
 // differences from a real event with that key and revision.
 func (w *parsedWatch) unknownEventViolation(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
-	v := w.eventViolation(e, stamp, "true", "the log has no event %s", linearizability.Text(e))
-	for _, actual := range w.truth.Named(linearizability.NameEvent(e)) {
+	v := w.eventViolation(e, stamp, "true", "the log has no event %s", linearizability.FormatMessage(e))
+	for _, actual := range w.committedLog.EventsWithKey(linearizability.EventKeyOf(e)) {
 		v.Differences = linearizability.Differences(e.GetKv(), actual.GetKv())
 	}
 	return v

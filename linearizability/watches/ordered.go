@@ -10,7 +10,7 @@ func checkOrdered(w *parsedWatch) *linearizability.Violation {
 	last := int64(0)
 	for _, e := range w.events() {
 		if revisionOf(e) < last {
-			return w.eventViolation(e, 0, "ordered", "after revision %d it delivers %s", last, linearizability.Text(e))
+			return w.eventViolation(e, 0, "ordered", "after revision %d it delivers %s", last, linearizability.FormatMessage(e))
 		}
 		last = revisionOf(e)
 	}

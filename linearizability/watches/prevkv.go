@@ -13,20 +13,20 @@ import (
 func checkPrevKV(w *parsedWatch) *linearizability.Violation {
 	for _, m := range w.responses {
 		for _, e := range m.events {
-			want := w.truth.Find(e).GetPrevKv()
+			want := w.committedLog.FindEvent(e).GetPrevKv()
 			switch got := e.GetPrevKv(); {
 			case got == nil && want == nil:
 			case !w.Request.GetPrevKv() && got != nil:
-				return w.eventViolation(e, m.stamp, "prev_kv", "it was not requested: %s before %s", linearizability.Text(got), linearizability.Text(e))
+				return w.eventViolation(e, m.stamp, "prev_kv", "it was not requested: %s before %s", linearizability.FormatMessage(got), linearizability.FormatMessage(e))
 			case !w.Request.GetPrevKv():
-			case got == nil && !w.truth.CompactedBy(revisionOf(e), m.stamp):
-				return w.eventViolation(e, m.stamp, "prev_kv", "it is missing at %s, though not compacted: the event is %s, want %s", linearizability.Clock(m.stamp),
-					linearizability.Text(e), linearizability.Text(want))
-			case got != nil && w.truth.CompactedAt(m.revision) >= revisionOf(e):
+			case got == nil && !w.committedLog.CompactedBy(revisionOf(e), m.stamp):
+				return w.eventViolation(e, m.stamp, "prev_kv", "it is missing at %s, though not compacted: the event is %s, want %s", linearizability.FormatTime(m.stamp),
+					linearizability.FormatMessage(e), linearizability.FormatMessage(want))
+			case got != nil && w.committedLog.CompactRevisionAt(m.revision) >= revisionOf(e):
 				return w.eventViolation(e, m.stamp, "prev_kv", "it is sent, though it was compacted before the header's revision %d: %s before %s", m.revision,
-					linearizability.Text(got), linearizability.Text(e))
+					linearizability.FormatMessage(got), linearizability.FormatMessage(e))
 			case got != nil && !proto.Equal(got, want):
-				return w.eventViolation(e, m.stamp, "prev_kv", "before %s there was %s, not %s", linearizability.Text(e), linearizability.Text(want), linearizability.Text(got))
+				return w.eventViolation(e, m.stamp, "prev_kv", "before %s there was %s, not %s", linearizability.FormatMessage(e), linearizability.FormatMessage(want), linearizability.FormatMessage(got))
 			}
 		}
 	}

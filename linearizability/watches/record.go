@@ -17,47 +17,48 @@ import (
 // Record is one watch, on one stream and member, as its client observed it.
 type Record struct {
 	Client              int
-	By                  model.Caller // the client's identity when it opened the stream
+	Caller              model.Caller // the client's identity when it opened the stream
 	Member, Incarnation uint64
 	Request             *pb.WatchCreateRequest
 	Call                uint64 // stamp of the request
-	Asked               int64  // true time of the request, in nanoseconds
+	SentAt              int64  // true time of the request, in nanoseconds
 	// Stream is the watch's stream. Nil means a separate, unrecorded stream.
 	Stream *Stream
-	// Told is the watch's responses, in order. A progress response for the whole stream (watch_id
+	// Received is the watch's responses, in order. A progress response for the whole stream (watch_id
 	// -1) is recorded for each watch that was active then. Recording stops once another watch
 	// resumes this one.
-	Told []Told
+	Responses []Received
 	// CancelCall is the stamp of the client's cancel request, or 0.
 	CancelCall uint64
-	// CancelAsked is the true time of that request.
-	CancelAsked int64
-	// cancelResponse is the response to that request after a compaction: see Release.
-	cancelResponse *Told
-	// Resumes is the watch that this one continues, or nil. Request starts at that watch's Next.
+	// CancelSentAt is the true time of that request.
+	CancelSentAt int64
+	// cancelResponse is the response to that request after a compaction: see RecordCancelResponse.
+	cancelResponse *Received
+	// Resumes is the watch that this one continues, or nil. Request starts at that watch's
+	// NextRevision.
 	Resumes *Record
-	// Unsure is set if the member cannot know which events the watch missed: a snapshot replaced
-	// its state, or a compaction preceded the watch's registration.
-	Unsure bool
-	// Unread is set if the watch was canceled for a confirmed cause: a value was damaged on the
+	// MissedUnknown is set if the member cannot know which events the watch missed: a snapshot
+	// replaced its state, or a compaction preceded the watch's registration.
+	MissedUnknown bool
+	// ReadFailed is set if the watch was canceled for a confirmed cause: a value was damaged on the
 	// member's disk, or the member lacked memory for a revision.
-	Unread bool
+	ReadFailed bool
 	// Live is set if the stream was open when the run ended, and the client had not canceled.
 	Live bool
 }
 
 // Stream is a client's watch stream, with any number of watches.
 type Stream struct {
-	// Due are the true times at which the member's progress notifications were due.
-	Due []int64
-	// ProgressAsked are the true times of the client's progress requests.
-	ProgressAsked []int64
-	// Left is the true time at which the client closed the stream or found it broken, or 0.
-	Left int64
+	// NotifyDue are the true times at which the member's progress notifications were due.
+	NotifyDue []int64
+	// ProgressRequests are the true times of the client's progress requests.
+	ProgressRequests []int64
+	// ClosedAt is the true time at which the client closed the stream or found it broken, or 0.
+	ClosedAt int64
 }
 
-// Told is a received response and its arrival time.
-type Told struct {
+// Received is a received response and its arrival time.
+type Received struct {
 	Stamp    uint64
 	Response *pb.WatchResponse
 	Time     int64 // true time, in nanoseconds
@@ -66,8 +67,8 @@ type Told struct {
 	From, Applied uint64
 }
 
-// Check checks all watch invariants except those of CheckCaughtUp and CheckPrompt.
-func Check(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
+// Check checks all watch invariants except those of CheckCaughtUp and CheckLatency.
+func Check(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
 	if v := checkCreatedRevisions(t, watches); v != nil {
 		return v
 	}
@@ -89,9 +90,9 @@ func Check(t *linearizability.Truth, watches []*Record) *linearizability.Violati
 	return checkCancelOrder(t, watches)
 }
 
-// Next returns the revision to resume from, after all complete responses. 0 means that nothing is
-// known yet, and the watch starts over.
-func (re *Record) Next() int64 {
+// NextRevision returns the revision to resume from, after all complete responses. 0 means that
+// nothing is known yet, and the watch starts over.
+func (re *Record) NextRevision() int64 {
 	next := re.Request.GetStartRevision()
 	for _, m := range mergeFragments(re) {
 		switch {
@@ -125,9 +126,9 @@ func (m *mergedResponse) isBookmark() bool {
 }
 
 func mergeFragments(w *Record) []mergedResponse {
-	responses := make([]mergedResponse, 0, len(w.Told))
+	responses := make([]mergedResponse, 0, len(w.Responses))
 	open := false
-	for _, received := range w.Told {
+	for _, received := range w.Responses {
 		r := received.Response
 		if !open {
 			responses = append(responses, mergedResponse{created: r.GetCreated()})
@@ -149,9 +150,9 @@ func mergeFragments(w *Record) []mergedResponse {
 // parsedWatch is a Record with its merged responses and expected events.
 type parsedWatch struct {
 	*Record
-	truth     *linearizability.Truth
-	index     int // in the list of watches
-	responses []mergedResponse
+	committedLog *linearizability.CommittedLog
+	index        int // in the list of watches
+	responses    []mergedResponse
 	// created is set if the watch was accepted. It then starts at firstRevision.
 	created       bool
 	firstRevision int64
@@ -164,8 +165,8 @@ const invariantPrefix = "watch: "
 // parseWatch parses a record, and checks its structure. The first response is created, and has no
 // events. Nothing follows canceled. Fragments come only on request. No header has a revision that
 // was not yet visible.
-func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *linearizability.Violation) {
-	w := &parsedWatch{Record: r, truth: t, index: index, responses: mergeFragments(r)}
+func parseWatch(t *linearizability.CommittedLog, index int, r *Record) (*parsedWatch, *linearizability.Violation) {
+	w := &parsedWatch{Record: r, committedLog: t, index: index, responses: mergeFragments(r)}
 	for i := range w.responses {
 		m := &w.responses[i]
 		switch {
@@ -174,16 +175,16 @@ func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *
 		case m.created && len(m.events) > 0:
 			return nil, w.violation("created comes first", "it comes with %d events", len(m.events))
 		case i > 0 && w.responses[i-1].canceled:
-			return nil, w.violation("canceled is the last", "another response follows at %s", linearizability.Clock(m.stamp))
+			return nil, w.violation("canceled is the last", "another response follows at %s", linearizability.FormatTime(m.stamp))
 		case m.canceled && len(m.events) > 0:
 			return nil, w.violation("canceled is the last", "it comes with %d events", len(m.events))
-		case m.revision > t.RevisionAt(m.stamp):
-			return nil, w.violation("nothing before it happened", "the header has revision %d at %s, when the latest was %d", m.revision, linearizability.Clock(m.stamp), t.RevisionAt(m.stamp)).
-				About(linearizability.Subject{Revisions: []int64{m.revision, t.RevisionAt(m.stamp)}, Until: m.stamp})
+		case m.revision > t.RevisionByStamp(m.stamp):
+			return nil, w.violation("nothing before it happened", "the header has revision %d at %s, when the latest was %d", m.revision, linearizability.FormatTime(m.stamp), t.RevisionByStamp(m.stamp)).
+				WithSubject(linearizability.Subject{Revisions: []int64{m.revision, t.RevisionByStamp(m.stamp)}, Until: m.stamp})
 		}
 	}
-	for i, received := range r.Told {
-		last := i == len(r.Told)-1
+	for i, received := range r.Responses {
+		last := i == len(r.Responses)-1
 		switch resp := received.Response; {
 		case resp.GetFragment() && !r.Request.GetFragment():
 			return nil, w.violation("atomic", "response %d is a fragment, but fragments were not requested", i)
@@ -198,7 +199,7 @@ func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *
 	if w.firstRevision <= 0 {
 		w.firstRevision = w.responses[0].revision + 1
 	}
-	for _, e := range t.Since(w.firstRevision) {
+	for _, e := range t.EventsSince(w.firstRevision) {
 		if w.matches(e) {
 			w.expected = append(w.expected, e)
 		}
@@ -208,7 +209,7 @@ func parseWatch(t *linearizability.Truth, index int, r *Record) (*parsedWatch, *
 
 // interruptsFragments reports whether response i cannot continue a fragment.
 func (w *parsedWatch) interruptsFragments(i int) bool {
-	r := w.Told[i].Response
+	r := w.Responses[i].Response
 	return r.GetCreated() || r.GetCanceled() || len(r.GetEvents()) == 0
 }
 
@@ -222,7 +223,7 @@ func (re *Record) key() []byte {
 
 // inRange reports whether an event is in the watched range, ignoring filters.
 func (w *parsedWatch) inRange(e *mvccpb.Event) bool {
-	return linearizability.InSpan(e.GetKv().GetKey(), w.key(), w.Request.GetRangeEnd())
+	return linearizability.InRange(e.GetKv().GetKey(), w.key(), w.Request.GetRangeEnd())
 }
 
 func (w *parsedWatch) matches(e *mvccpb.Event) bool {
@@ -246,15 +247,15 @@ func (w *parsedWatch) events() (all []*mvccpb.Event) {
 }
 
 func (w *parsedWatch) violation(invariant, format string, args ...any) *linearizability.Violation {
-	return linearizability.Broken(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, requested at %s (%s): %s",
-		w.index, w.Client, w.Member, linearizability.Clock(w.Call), linearizability.Text(w.Request), fmt.Sprintf(format, args...)).
-		About(linearizability.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
+	return linearizability.NewViolation(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, requested at %s (%s): %s",
+		w.index, w.Client, w.Member, linearizability.FormatTime(w.Call), linearizability.FormatMessage(w.Request), fmt.Sprintf(format, args...)).
+		WithSubject(linearizability.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
 }
 
 // eventViolation is violation for an event that arrived or was due at a stamp, which is 0 if
 // unknown.
 func (w *parsedWatch) eventViolation(e *mvccpb.Event, stamp uint64, invariant, format string, args ...any) *linearizability.Violation {
-	return w.violation(invariant, format, args...).About(linearizability.Subject{Keys: []linearizability.Range{{Key: e.GetKv().GetKey()}},
+	return w.violation(invariant, format, args...).WithSubject(linearizability.Subject{Keys: []linearizability.Range{{Key: e.GetKv().GetKey()}},
 		Revisions: []int64{revisionOf(e)}, Until: stamp})
 }
 

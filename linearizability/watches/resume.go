@@ -15,14 +15,14 @@ func checkResume(w *parsedWatch) *linearizability.Violation {
 	if prev == nil {
 		return nil
 	}
-	next, a, b := prev.Next(), prev.Request, w.Request
+	next, a, b := prev.NextRevision(), prev.Request, w.Request
 	if b.GetStartRevision() != next || !bytes.Equal(a.GetKey(), b.GetKey()) || !bytes.Equal(a.GetRangeEnd(), b.GetRangeEnd()) ||
 		!slices.Equal(a.GetFilters(), b.GetFilters()) {
-		return w.violation("the record is one", "it does not resume from revision %d of %s", next, linearizability.Text(a))
+		return w.violation("the record is one", "it does not resume from revision %d of %s", next, linearizability.FormatMessage(a))
 	}
 	for _, e := range w.events() {
 		if revisionOf(e) < next {
-			return w.eventViolation(e, 0, "resumable", "it resumes from revision %d, but repeats %s", next, linearizability.Text(e))
+			return w.eventViolation(e, 0, "resumable", "it resumes from revision %d, but repeats %s", next, linearizability.FormatMessage(e))
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 	for _, e := range w.events() {
 		if revisionOf(e) < w.firstRevision {
-			return w.eventViolation(e, 0, "starts where asked", "it starts at revision %d, but delivers %s", w.firstRevision, linearizability.Text(e))
+			return w.eventViolation(e, 0, "starts where asked", "it starts at revision %d, but delivers %s", w.firstRevision, linearizability.FormatMessage(e))
 		}
 	}
 	return nil
@@ -21,7 +21,7 @@ func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 
 // checkCreatedRevisions checks that a process never goes back. A created response's revision is no
 // older than any that the process sent to a watch before the request.
-func checkCreatedRevisions(t *linearizability.Truth, watches []*Record) *linearizability.Violation {
+func checkCreatedRevisions(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
 	type process struct{ member, incarnation uint64 }
 	type header struct {
 		stamp    uint64
@@ -48,7 +48,7 @@ func checkCreatedRevisions(t *linearizability.Truth, watches []*Record) *lineari
 		if before == 0 || len(responses) == 0 || responses[0].revision >= all[before-1].revision {
 			continue
 		}
-		w := &parsedWatch{Record: r, truth: t, index: i}
+		w := &parsedWatch{Record: r, committedLog: t, index: i}
 		return w.violation("a member's state never goes back", "created as of revision %d, but that process had already reported %d",
 			responses[0].revision, all[before-1].revision)
 	}

@@ -16,9 +16,9 @@ import (
 	"filippo.io/age"
 	"pgregory.net/rapid"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
-	"github.com/detcd/detcd/netio/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -95,7 +95,7 @@ func list(t *testing.T, b *Bucket, prefix, after string) (names []string) {
 // wantError wants one that says nothing of the object, and has these words.
 func wantError(t *testing.T, err error, words ...string) {
 	t.Helper()
-	for _, not := range []error{nil, port.ErrGarbled, port.ErrNotExist, io.EOF, io.ErrUnexpectedEOF} {
+	for _, not := range []error{nil, port.ErrObjectCorrupt, port.ErrNotExist, io.EOF, io.ErrUnexpectedEOF} {
 		if errors.Is(err, not) {
 			t.Fatalf("the error is: %v", err)
 		}
@@ -288,7 +288,7 @@ func TestGet_DamageIsGarbled(t *testing.T) {
 		check(t, err)
 		for i := range whole {
 			check(t, os.WriteFile(path, whole[:i], 0o600))
-			if _, err := get(b, "a"); !errors.Is(err, port.ErrGarbled) {
+			if _, err := get(b, "a"); !errors.Is(err, port.ErrObjectCorrupt) {
 				t.Errorf("cut to %d bytes of %d: %v", i, len(whole), err)
 			}
 			flipped := bytes.Clone(whole)
@@ -297,7 +297,7 @@ func TestGet_DamageIsGarbled(t *testing.T) {
 			// Nobody can tell a damaged key in the header from that of somebody else.
 			inHeader := i < bytes.Index(whole, []byte("\n---"))
 			got, err := get(b, "a")
-			if !errors.Is(err, port.ErrGarbled) && !(inHeader && errors.Is(err, ErrNoKey)) &&
+			if !errors.Is(err, port.ErrObjectCorrupt) && !(inHeader && errors.Is(err, ErrNoKey)) &&
 				(err != nil || !bytes.Equal(got, content)) {
 				t.Errorf("byte %d of %d is changed: %v", i, len(whole), err)
 			}

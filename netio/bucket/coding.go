@@ -119,13 +119,13 @@ func (d *decoder) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// classifyError returns the download's error, if any, or else port.ErrGarbled. It does not wrap
+// classifyError returns the download's error, if any, or else port.ErrObjectCorrupt. It does not wrap
 // err, which a caller could mistake for EOF.
 func (d *decoder) classifyError(err error) error {
 	if d.raw.err != nil {
 		return d.raw.err
 	}
-	return fmt.Errorf("%w: %.200q", port.ErrGarbled, err.Error())
+	return fmt.Errorf("%w: %.200q", port.ErrObjectCorrupt, err.Error())
 }
 
 func (d *decoder) Close() error {

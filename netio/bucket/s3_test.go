@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 )
 
@@ -93,13 +93,13 @@ func TestS3_AnswerThatBreaksOffIsNoDamage(t *testing.T) {
 				wantError(t, err)
 			}
 			hang.Store(true)
-			impatient := o
-			impatient.timeout = 100 * time.Millisecond
-			_, err := get(open(t, s3URL, impatient), name)
+			shortTimeout := o
+			shortTimeout.timeout = 100 * time.Millisecond
+			_, err := get(open(t, s3URL, shortTimeout), name)
 			wantError(t, err, "no answer within")
 			hang.Store(false)
 			sent.Store(0) // retried until the deadline
-			_, err = get(open(t, s3URL, impatient), name)
+			_, err = get(open(t, s3URL, shortTimeout), name)
 			wantError(t, err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
 	"github.com/detcd/detcd/node/port"
 )

@@ -114,7 +114,7 @@ func (u *s3Upload) sendPart() (err error) {
 	})
 }
 
-// request is s3Store.request with the patience of a download, for the steps of a multipart upload.
+// request is s3Store.request with the timeout of a download, for the steps of a multipart upload.
 func (u *s3Upload) request(bytes int, op operation) error {
 	return u.store.retry(func() error { return u.store.request(u.store.ctx, bytes, op) })
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // bufferedWrite appends p to a buffer, and calls flush whenever it holds size bytes and more

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/netio/discovery"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 // Member is a member's configuration. Default returns etcd's defaults; a zero field means zero, not
@@ -70,20 +70,20 @@ type Member struct {
 	MaxLearners    int
 	StrictReconfig bool
 	// PromoteLearners promotes learners that have caught up, AvoidLeadership prefers other members
-	// as leader, and History configures auto-compaction. See node.Config.
+	// as leader, and History configures auto-compaction. See core.Config.
 	PromoteLearners bool
 	AvoidLeadership bool
-	History         node.History
+	History         core.History
 
 	HeartbeatInterval, ElectionTimeout time.Duration
 	PreVote                            bool
-	// CampaignAtStart is --initial-election-tick-advance. See node.Config.
+	// CampaignAtStart is --initial-election-tick-advance. See core.Config.
 	CampaignAtStart bool
 	// SnapshotEntries is the number of entries that triggers a snapshot, while that is small or no
 	// larger than those entries. If 0, only the WAL's growth in bytes does.
 	SnapshotEntries uint64
 	// RetainLog is how many old snapshots and WAL segments are kept, for point-in-time recovery.
-	RetainLog node.Retained
+	RetainLog core.Retained
 	// CatchUpEntries is how many applied entries are kept for lagging followers.
 	CatchUpEntries uint64
 

@@ -15,10 +15,10 @@ func Flags(c *Member) *boot.Flags {
 	return &boot.Flags{
 		Name: c.Name, DataDir: c.DataDir, WALDir: c.WALDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
-		AdvertisePeerURLs: Texts(c.AdvertisePeerURLs), Nameless: c.Discovery.Domain != "",
+		AdvertisePeerURLs: Texts(c.AdvertisePeerURLs), Discovered: c.Discovery.Domain != "",
 		JoinExisting: c.JoinExisting, ForceNewCluster: c.ForceNewCluster, RepairFromPeers: c.RepairFromPeers, RepairCommand: c.RepairCommand,
 		Reachable: slices.ContainsFunc(c.AdvertisePeerURLs, isDialablePeerURL),
-		Patience:  RequestTimeout(c),
+		Timeout:   RequestTimeout(c),
 		Resolve: func(hostPort string) (string, error) {
 			a, err := net.ResolveTCPAddr("tcp", hostPort)
 			if err != nil {

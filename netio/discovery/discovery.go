@@ -30,11 +30,11 @@ type Config struct {
 	Registry v3discovery.DiscoveryConfig
 }
 
-// Registers reports whether a discovery service is configured.
-func (c *Config) Registers() bool { return len(c.Registry.Endpoints) > 0 }
+// UsesRegistry reports whether a discovery service is configured.
+func (c *Config) UsesRegistry() bool { return len(c.Registry.Endpoints) > 0 }
 
-// Wanted reports whether any discovery method is configured.
-func (c *Config) Wanted() bool { return c.Domain != "" || c.Registers() }
+// Enabled reports whether any discovery method is configured.
+func (c *Config) Enabled() bool { return c.Domain != "" || c.UsesRegistry() }
 
 // BySRV returns the members in the domain's SRV records, in --initial-cluster format. A record that
 // resolves to an advertised address gets the given name. The others get numbers, which may differ

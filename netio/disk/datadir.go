@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // Package datadir defines and validates the layout of a data directory. This file adds its locks
@@ -36,8 +36,8 @@ type DirOptions struct {
 	ObserveShortage func(path string, err error)
 	// NoSync skips all syncs of the WAL and snapshots.
 	NoSync bool
-	// Anew ignores a former member's files beside member/: see datadir.Options.
-	Anew bool
+	// IgnoreFormerMember ignores a former member's files beside member/: see datadir.Options.
+	IgnoreFormerMember bool
 }
 
 // Dir is an open data directory, locked until Close or the end of the process.
@@ -45,7 +45,7 @@ type Dir struct {
 	*datadir.Dir
 	wal, snapshots *FileDisk
 	locks          []*os.File
-	monitored      []datadir.Place // see Keep
+	monitored      []datadir.DirHandle // see StartMonitoring
 	warnings       []string
 }
 
@@ -59,7 +59,7 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 		}
 	}
 	d := &Dir{}
-	opts := datadir.Options{WALDir: o.WALDir, Anew: o.Anew, Unlock: d.unlock,
+	opts := datadir.Options{WALDir: o.WALDir, IgnoreOldFiles: o.IgnoreFormerMember, Unlock: d.unlock,
 		Lock: func(dir string) error { return d.lock(dir, dir != member) },
 	}
 	var err error

@@ -250,7 +250,7 @@ func TestOpenDir_MakesNothingForAMissingLog(t *testing.T) {
 	inside := t.TempDir()
 	for range 2 {
 		d := mustOpenDir(t, inside, DirOptions{})
-		if names, err := d.WAL().List(); len(names) != 0 || err != nil || d.Lived() {
+		if names, err := d.WAL().List(); len(names) != 0 || err != nil || d.HasRun() {
 			t.Errorf("files %v, %v", names, err)
 		}
 		if err := d.Close(); err != nil {
@@ -270,7 +270,7 @@ func TestOpenDir_TakesAnEarlyDirectory(t *testing.T) {
 	}
 	segment(t, filepath.Join(walDir, "wal"))
 	d := mustOpenDir(t, path, DirOptions{WALDir: walDir})
-	if !d.Early() {
+	if !d.PredatesWatermark() {
 		t.Error("it is not known for an early one")
 	}
 	if err := d.Close(); err != nil {
@@ -279,8 +279,8 @@ func TestOpenDir_TakesAnEarlyDirectory(t *testing.T) {
 	opens(t, path, walDir, filepath.Join(walDir, "wal"))
 	d = mustOpenDir(t, path, DirOptions{WALDir: walDir})
 	defer d.Close()
-	if want := walDir + " (--wal-dir=" + walDir + ")"; d.Early() || !d.Lived() || d.LogWas() != want {
-		t.Errorf("early %v, lived %v, the log was in %s", d.Early(), d.Lived(), d.LogWas())
+	if want := walDir + " (--wal-dir=" + walDir + ")"; d.PredatesWatermark() || !d.HasRun() || d.LastWALLocation() != want {
+		t.Errorf("early %v, lived %v, the log was in %s", d.PredatesWatermark(), d.HasRun(), d.LastWALLocation())
 	}
 }
 

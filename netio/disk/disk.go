@@ -40,7 +40,7 @@ type Options struct {
 	// ObserveSync, if not nil, receives the duration of each File.Sync, on the syncing goroutine.
 	ObserveSync func(time.Duration)
 	// ObserveShortage, if not nil, is called once whenever an operation starts to wait: for a free
-	// file descriptor or, with ErrAstray, for files that are out of place.
+	// file descriptor or, with ErrFilesMissing, for files that are out of place.
 	ObserveShortage func(path string, err error)
 }
 
@@ -172,9 +172,9 @@ func (d *FileDisk) SyncDir() error {
 	return d.retryOnFDExhaustion(d.dir, func() error { return syncDir(d.dir) })
 }
 
-// Room implements port.Disk. It returns the free space available to this user, including that of
+// FreeSpace implements port.Disk. It returns the free space available to this user, including that of
 // removed files which are still being freed.
-func (d *FileDisk) Room() (int64, error) {
+func (d *FileDisk) FreeSpace() (int64, error) {
 	bytes, err := freeBytes(d.dir)
 	if err != nil {
 		return 0, &Error{Op: "measure the free space of", Path: d.dir, Err: err}

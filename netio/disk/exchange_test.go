@@ -49,7 +49,7 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 				write(t, at("data/member/snapshot/a"), "old")
 				write(t, at(filepath.Join(place.log, segment)), "old")
 				d := mustOpenDir(t, at("data"), o)
-				fresh, err := d.Fresh(true)
+				fresh, err := d.Staging(true)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -102,7 +102,7 @@ func TestExchange_KeepsEachOldData(t *testing.T) {
 	for _, kept := range []string{"old", "old-2"} {
 		d := mustOpenDir(t, path, DirOptions{})
 		write(t, filepath.Join(path, "member/snapshot/a"), kept)
-		if _, err := d.Fresh(false); err != nil {
+		if _, err := d.Staging(false); err != nil {
 			t.Fatal(err)
 		}
 		_, err := d.Exchange("old")
@@ -117,7 +117,7 @@ func TestExchange_KeepsEachOldData(t *testing.T) {
 func TestFresh_IsRemovedByTheNextOne(t *testing.T) {
 	path := t.TempDir()
 	d := mustOpenDir(t, path, DirOptions{})
-	fresh, err := d.Fresh(true)
+	fresh, err := d.Staging(true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestFresh_IsRemovedByTheNextOne(t *testing.T) {
 	if holdsLog(d.WAL().Dir()) {
 		t.Error("half of the new data is in place")
 	}
-	if fresh, err = d.Fresh(true); err != nil || holdsLog(fresh.Log) {
+	if fresh, err = d.Staging(true); err != nil || holdsLog(fresh.Log) {
 		t.Errorf("error %v, or something is left of an earlier attempt", err)
 	}
 }

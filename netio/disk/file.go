@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // zeroAheadBytes is how far past the written data a file is zeroed (see file.initializedEnd).
@@ -123,7 +123,7 @@ func (f *file) sync() error {
 
 // Close implements port.File.
 func (f *file) Close() error {
-	f.disk.monitor.withLock(func(state *datadir.Home) { state.Closing(f) })
+	f.disk.monitor.withLock(func(state *datadir.DirMonitor) { state.Closing(f) })
 	if err := f.f.Close(); err != nil {
 		return &Error{Op: "close", Path: f.path, Err: err}
 	}

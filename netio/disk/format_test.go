@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // expectRaised opens a directory, and checks both copies of FORMAT.

@@ -89,8 +89,8 @@ func TestOpenDir_TheMemberIsWhatLiesInMember(t *testing.T) {
 	finds := func(path, walDir, what string, began, lived, log bool) {
 		t.Helper()
 		d := mustOpenDir(t, path, DirOptions{WALDir: walDir})
-		if d.Began() != began || d.Lived() != lived || holdsLog(d.WAL().Dir()) != log {
-			t.Errorf("%s: began %v, lived %v, log %v; want %v, %v, %v", what, d.Began(), d.Lived(), holdsLog(d.WAL().Dir()), began, lived, log)
+		if d.Existed() != began || d.HasRun() != lived || holdsLog(d.WAL().Dir()) != log {
+			t.Errorf("%s: began %v, lived %v, log %v; want %v, %v, %v", what, d.Existed(), d.HasRun(), holdsLog(d.WAL().Dir()), began, lived, log)
 		}
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
@@ -179,7 +179,7 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 		path := disktest.DataDir(t, disktest.Users)
 		write(t, filepath.Join(path, "CORRUPT"), "member 1\nwhy\n")
 		d := mustOpenDir(t, path, DirOptions{})
-		if err := errors.Join(d.Opened(), earlierBuildFinds(path)); err != nil || !d.Beside() {
+		if err := errors.Join(d.Opened(), earlierBuildFinds(path)); err != nil || !d.HasLegacyLayout() {
 			t.Fatalf("before: %v", err)
 		}
 		left := step
@@ -195,7 +195,7 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 			}
 			return os.Remove(path)
 		}
-		err := d.Gather()
+		err := d.MigrateMetadata()
 		if done = err == nil; !done && !errors.Is(err, cut) {
 			t.Fatal(err)
 		}
@@ -207,8 +207,8 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 			t.Errorf("cut off before step %d: an earlier build takes it for something else: %v", step, err)
 		}
 		d = mustOpenDir(t, path, DirOptions{})
-		if err := d.Gather(); err != nil || d.Beside() || !d.Lived() {
-			t.Errorf("cut off before step %d: error %v, beside %v, lived %v", step, err, d.Beside(), d.Lived())
+		if err := d.MigrateMetadata(); err != nil || d.HasLegacyLayout() || !d.HasRun() {
+			t.Errorf("cut off before step %d: error %v, beside %v, lived %v", step, err, d.HasLegacyLayout(), d.HasRun())
 		}
 		for name, want := range map[string]string{"IDENTITY": "cluster cc5adfa55014e9f9\nmember 9c909e0fb5a33cf8\n", "CORRUPT": "member 1\nwhy\n"} {
 			if text, err := ReadNote(filepath.Join(path, "member", name)); err != nil || text != want {
@@ -256,8 +256,8 @@ func TestOpenDir_NoticesThatFORMATWasCutShort(t *testing.T) {
 			t.Fatal(err)
 		}
 		d := mustOpenDir(t, path, DirOptions{})
-		if !d.Lived() || !holdsLog(d.WAL().Dir()) || d.Beside() != (build != "") {
-			t.Errorf("build %q, without it: lived %v, beside %v", build, d.Lived(), d.Beside())
+		if !d.HasRun() || !holdsLog(d.WAL().Dir()) || d.HasLegacyLayout() != (build != "") {
+			t.Errorf("build %q, without it: lived %v, beside %v", build, d.HasRun(), d.HasLegacyLayout())
 		}
 		if err := d.Close(); err != nil {
 			t.Fatal(err)

@@ -10,19 +10,19 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
-// dirMonitor detects that a disk's files are out of place: see ErrAstray. It adds locking to
-// datadir.Home.
+// dirMonitor detects that a disk's files are out of place: see ErrFilesMissing. It adds locking to
+// datadir.DirMonitor.
 type dirMonitor struct {
 	mu        sync.Mutex
-	state     datadir.Home
+	state     datadir.DirMonitor
 	lastCheck atomic.Int64 // by a sync, in Unix nanoseconds
 }
 
 // withLock calls fn with the state locked.
-func (m *dirMonitor) withLock(fn func(*datadir.Home)) {
+func (m *dirMonitor) withLock(fn func(*datadir.DirMonitor)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	fn(&m.state)
@@ -32,16 +32,16 @@ func (m *dirMonitor) withLock(fn func(*datadir.Home)) {
 // their return.
 func (m *dirMonitor) check() (closed bool, err error) {
 	var probe func() error
-	m.withLock(func(state *datadir.Home) { probe = state.Look() })
+	m.withLock(func(state *datadir.DirMonitor) { probe = state.Locate() })
 	probeErr := probe()
-	m.withLock(func(state *datadir.Home) { closed, err = state.Found(probeErr) })
+	m.withLock(func(state *datadir.DirMonitor) { closed, err = state.SetResult(probeErr) })
 	return closed, err
 }
 
 // openMoved opens a file in the disk's original directory, wherever that is now.
 func (m *dirMonitor) openMoved(name string, dirErr error) (*os.File, error) {
-	var handle datadir.Place
-	m.withLock(func(state *datadir.Home) { handle = state.Own() })
+	var handle datadir.DirHandle
+	m.withLock(func(state *datadir.DirMonitor) { handle = state.Dir() })
 	if handle == nil {
 		return nil, dirErr
 	}
@@ -55,10 +55,10 @@ type dirHandle struct {
 	dir  *os.File
 }
 
-// ErrAstray means that a member's files are out of place: deleted, moved, replaced, truncated or
-// unmounted. Dir.Astray returns it wrapped, and Options.ObserveShortage receives it when an
+// ErrFilesMissing means that a member's files are out of place: deleted, moved, replaced, truncated or
+// unmounted. Dir.FilesMissing returns it wrapped, and Options.ObserveShortage receives it when an
 // operation waits for them.
-var ErrAstray = datadir.ErrAstray
+var ErrFilesMissing = datadir.ErrFilesMissing
 
 const (
 	// syncCheckInterval is how often syncs check that the files are still in place.
@@ -69,7 +69,7 @@ const (
 
 // openDirHandle returns nil if path cannot be monitored. Windows does not remove or move a
 // directory with open files, and an open handle would block its later removal.
-func openDirHandle(path string) datadir.Place {
+func openDirHandle(path string) datadir.DirHandle {
 	if runtime.GOOS == "windows" {
 		return nil
 	}
@@ -80,25 +80,26 @@ func openDirHandle(path string) datadir.Place {
 	return &dirHandle{path, dir}
 }
 
-// Close implements datadir.Place.
+// Close implements datadir.DirHandle.
 func (h *dirHandle) Close() {
 	_ = h.dir.Close() // read-only, so an error loses nothing
 }
 
-// Holds reports whether the path still leads to the open directory. It implements datadir.Place.
-func (h *dirHandle) Holds() datadir.Sight {
+// Holds reports whether the path still leads to the open directory. It implements
+// datadir.DirHandle.
+func (h *dirHandle) Holds() datadir.PathState {
 	held, err := h.dir.Stat()
 	if err != nil {
-		return datadir.Itself
+		return datadir.PathSame
 	}
 	atPath, err := os.Stat(h.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return datadir.Nothing
+		return datadir.PathMissing
 	case err == nil && !os.SameFile(held, atPath):
-		return datadir.Another
+		return datadir.PathReplaced
 	}
-	return datadir.Itself
+	return datadir.PathSame
 }
 
 // Written implements datadir.OpenFile.
@@ -113,13 +114,13 @@ func (d *FileDisk) track(f *file) *file {
 	if d.fixedSizes {
 		f.recordFixedSize()
 	}
-	openHandle := func() datadir.Place {
+	openHandle := func() datadir.DirHandle {
 		if d.readOnly {
 			return nil
 		}
 		return openDirHandle(d.dir)
 	}
-	d.monitor.withLock(func(state *datadir.Home) { state.Opened(f, openHandle) })
+	d.monitor.withLock(func(state *datadir.DirMonitor) { state.Opened(f, openHandle) })
 	return f
 }
 
@@ -153,23 +154,23 @@ func (d *FileDisk) waitForDir() error {
 	}
 }
 
-// Keep starts monitoring the member, WAL and (if it exists) snapshot directories. While one is
-// missing or replaced, the disks complete no writes, and Astray returns an error. Call it once,
-// after the member's files exist.
-func (d *Dir) Keep() {
-	for _, path := range d.Kept() {
+// StartMonitoring starts monitoring the member, WAL and (if it exists) snapshot directories. While one is
+// missing or replaced, the disks complete no writes, and FilesMissing returns an error. Call it
+// once, after the member's files exist.
+func (d *Dir) StartMonitoring() {
+	for _, path := range d.RequiredDirs() {
 		if handle := openDirHandle(path); handle != nil {
 			d.monitored = append(d.monitored, handle)
 		}
 	}
-	keep := func(state *datadir.Home) { state.Keep(d.monitored) }
+	keep := func(state *datadir.DirMonitor) { state.Require(d.monitored) }
 	d.wal.monitor.withLock(keep)
 	d.snapshots.monitor.withLock(keep)
 }
 
-// Astray returns an error that wraps ErrAstray if the files are out of place. It confirms a failure
+// FilesMissing returns an error that wraps ErrFilesMissing if the files are out of place. It confirms a failure
 // by a second check, after a short delay.
-func (d *Dir) Astray() error {
+func (d *Dir) FilesMissing() error {
 	check := func() error {
 		_, err := d.wal.monitor.check()
 		if err == nil {
@@ -191,8 +192,8 @@ func (d *Dir) stopMonitoring() {
 		return
 	}
 	var dirErr error
-	collectErr := func(state *datadir.Home) { dirErr = cmp.Or(dirErr, state.Seen()) }
-	closeState := func(state *datadir.Home) { state.Close(dirErr) }
+	collectErr := func(state *datadir.DirMonitor) { dirErr = cmp.Or(dirErr, state.Err()) }
+	closeState := func(state *datadir.DirMonitor) { state.Close(dirErr) }
 	d.wal.monitor.withLock(collectErr)
 	d.snapshots.monitor.withLock(collectErr)
 	d.wal.monitor.withLock(closeState)

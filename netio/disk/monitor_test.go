@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // A disk whose directory was moved, or has another one in its place, finishes no sync, and makes no
@@ -42,7 +42,7 @@ func TestHome_IsAwaited(t *testing.T) {
 		}
 		want := datadir.ErrMissing
 		if replaced {
-			want = datadir.ErrAnother
+			want = datadir.ErrReplaced
 			if err := os.Mkdir(dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -114,8 +114,8 @@ func TestHome_ADeletedFileTakesNoMore(t *testing.T) {
 		t.Error("the sync is done")
 	default:
 	}
-	d.monitor.withLock(func(of *datadir.Home) { of.Close(datadir.ErrUnlinked) })
-	if err := <-synced; !errors.Is(err, ErrAstray) {
+	d.monitor.withLock(func(of *datadir.DirMonitor) { of.Close(datadir.ErrUnlinked) })
+	if err := <-synced; !errors.Is(err, ErrFilesMissing) {
 		t.Errorf("the disk is closed, and the sync ends with error %v", err)
 	}
 	if err := f.Close(); err != nil {
@@ -132,21 +132,21 @@ func TestHome_OfADataDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Keep()
-	if err := d.Astray(); err != nil {
+	d.StartMonitoring()
+	if err := d.FilesMissing(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(path, path+".moved"); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Astray(); err != datadir.ErrMissing {
-		t.Errorf("astray: %v", err)
+	if err := d.FilesMissing(); err != datadir.ErrMissing {
+		t.Errorf("files missing: %v", err)
 	}
 	if err := os.Rename(path+".moved", path); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Astray(); err != nil {
-		t.Errorf("astray, and it is back: %v", err)
+	if err := d.FilesMissing(); err != nil {
+		t.Errorf("files missing, though the directory is back: %v", err)
 	}
 	if err := os.RemoveAll(path); err != nil {
 		t.Fatal(err)
@@ -162,10 +162,10 @@ func TestHome_OfADataDirectory(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
-	if err := <-made; !errors.Is(err, ErrAstray) {
+	if err := <-made; !errors.Is(err, ErrFilesMissing) {
 		t.Errorf("a file is made, error %v", err)
 	}
-	if _, err := d.Snapshots().Create("a", 0); !errors.Is(err, ErrAstray) {
+	if _, err := d.Snapshots().Create("a", 0); !errors.Is(err, ErrFilesMissing) {
 		t.Errorf("a file is made after the end, error %v", err)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {

@@ -1,6 +1,8 @@
 package disk
 
-import "github.com/detcd/detcd/node/datadir"
+import (
+	"github.com/detcd/detcd/node/storage/datadir"
+)
 
 // Names and functions of package datadir, as tests of a data directory on a real disk use them.
 const (
@@ -15,7 +17,7 @@ const (
 var (
 	ErrStockEtcd  = datadir.ErrStockEtcd
 	ErrFormat     = datadir.ErrFormat
-	ErrWALPlace   = datadir.ErrWALPlace
+	ErrWALPlace   = datadir.ErrWALLocation
 	ErrNote       = datadir.ErrNote
 	ErrUnfinished = datadir.ErrUnfinished
 )

@@ -8,30 +8,30 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // ReadOnly is a data directory opened for reading. No member can start in it until Close.
 type ReadOnly struct {
 	WAL, Snapshots *FileDisk
-	Lived          bool // a member has opened its WAL
+	HasRun         bool // a member has opened its WAL
 	locks          []*os.File
 }
 
 // OpenReadOnly opens the data directory of a stopped member, or a copy of one. It changes and
 // creates nothing, so the disk may be read-only. walDir is as DirOptions.WALDir. Errors are
-// ErrLocked, ErrNoDir, those of datadir.Look, or the file system's.
+// ErrLocked, ErrNoDir, those of datadir.Locate, or the file system's.
 func OpenReadOnly(path, walDir string) (_ *ReadOnly, err error) {
 	for _, dir := range []string{path, filepath.Join(path, datadir.MemberName), walDir} {
 		if err := checkIsDir(dir); err != nil {
 			return nil, err
 		}
 	}
-	found, err := datadir.Look(System, path, walDir)
+	found, err := datadir.Locate(System, path, walDir)
 	if err != nil {
 		return nil, err
 	}
-	ro := &ReadOnly{Lived: found.Lived, WAL: &FileDisk{dir: found.Log, readOnly: true}, Snapshots: &FileDisk{dir: found.Snapshots, readOnly: true}}
+	ro := &ReadOnly{HasRun: found.HasRun, WAL: &FileDisk{dir: found.Log, readOnly: true}, Snapshots: &FileDisk{dir: found.Snapshots, readOnly: true}}
 	for _, dir := range []string{path, filepath.Join(path, datadir.MemberName), walDir} {
 		if dir == "" {
 			continue
@@ -76,9 +76,9 @@ func (o *ReadOnly) Close() error {
 	return errors.Join(errs...)
 }
 
-// Share opens another program's file for reading, with a shared lock. It returns ErrLocked if the
+// OpenShared opens another program's file for reading, with a shared lock. It returns ErrLocked if the
 // file is locked exclusively.
-func Share(path string) (io.Closer, error) {
+func OpenShared(path string) (io.Closer, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, &Error{Op: "open", Path: path, Err: err}

@@ -92,7 +92,7 @@ func TestOpenReadOnly_RefusesWhatIsNoDataDirectory(t *testing.T) {
 
 	cut := t.TempDir()
 	d := mustOpenDir(t, cut, DirOptions{})
-	if _, err := d.Fresh(true); err != nil {
+	if _, err := d.Staging(true); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(WriteFile(filepath.Join(cut, memberName, exchangeName, readyName), "old data \"x\"\nwal-dir \"\"\n"), d.Close()); err != nil {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 func TestSetAside_SurvivesACrashAtEachStep(t *testing.T) {
@@ -52,7 +52,7 @@ func TestSetAside_SurvivesACrashAtEachStep(t *testing.T) {
 			}
 			done = survives(step, setAside)
 			if moved := exists(at("data/set-aside-2")) || exists(at(c.keptWAL)); moved && !done {
-				_, err := OpenDir(at("data"), DirOptions{WALDir: walDir, Anew: true})
+				_, err := OpenDir(at("data"), DirOptions{WALDir: walDir, IgnoreFormerMember: true})
 				if err == nil || !strings.Contains(err.Error(), "Repeat `detcdutl set-aside`") {
 					t.Fatalf("%+v, step %d: half-moved data opens with %v", c, step, err)
 				}
@@ -64,7 +64,7 @@ func TestSetAside_SurvivesACrashAtEachStep(t *testing.T) {
 				}
 			}
 			d := mustOpenDir(t, at("data"), DirOptions{WALDir: walDir})
-			if d.Began() || exists(d.LogPath()) || !exists(at("data/SET-ASIDE")) {
+			if d.Existed() || exists(d.LogPath()) || !exists(at("data/SET-ASIDE")) {
 				t.Errorf("%+v, step %d: the directory is not empty and marked", c, step)
 			}
 		}

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // System is the OS file system, for packages datadir and boot.
@@ -127,10 +127,11 @@ func (system) RemoveAll(path string) error {
 	return nil
 }
 
-// Disk implements boot.Machine.
+// Disk implements boot.FileSystem.
 func (system) Disk(dir string) port.Disk { return &FileDisk{dir: dir} }
 
-// Unreadable implements boot.Machine. It reports whether err is a failed read, as of a bad sector.
+// Unreadable implements boot.FileSystem. It reports whether err is a failed read, as of a bad
+// sector.
 func (system) Unreadable(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Op == "read" && !errors.Is(err, port.ErrNotExist)

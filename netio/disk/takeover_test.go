@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // dying is the file system of a process that dies before one of its changes.
@@ -111,7 +111,7 @@ func TestTakeOver_CutOffAtEachStep(t *testing.T) {
 				startUnmounted(t, path, walDir)
 			}
 			d := mustOpenDir(t, path, DirOptions{WALDir: walDir})
-			if !d.Lived() || !holdsText(filepath.Join(d.LogPath(), segment), text) {
+			if !d.HasRun() || !holdsText(filepath.Join(d.LogPath(), segment), text) {
 				t.Errorf("step %d: the member does not have the data %q", step, text)
 			}
 			if !hasEtcdFiles(filepath.Join(path, "etcd-before"), keptLog, text) {
@@ -212,7 +212,7 @@ func TestGuard_IsNoDatabase(t *testing.T) {
 	for _, text := range []string{"", guardText[:20]} {
 		write(t, guard, text)
 		if err := mustOpenDir(t, path, DirOptions{}).Close(); err != nil || !holdsText(guard, guardText) {
-			t.Errorf("%q is not mended: %v", text, err)
+			t.Errorf("%q is not repaired: %v", text, err)
 		}
 	}
 	write(t, guard, etcdDatabase)

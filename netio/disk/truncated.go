@@ -4,7 +4,7 @@ import "io"
 
 // A WAL segment keeps the size with which it was created. If another process truncates it, later
 // writes and syncs still succeed, but no start can read them. So the size is checked after every
-// sync, and a truncated segment is treated like a deleted one: see datadir.Home.
+// sync, and a truncated segment is treated like a deleted one: see datadir.DirMonitor.
 
 // currentSize returns the file's size. lseek is cheaper than fstat, and all I/O here is positional.
 func (f *file) currentSize() (int64, error) { return f.f.Seek(0, io.SeekEnd) }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestTruncatedSegment_CompletesNoSync(t *testing.T) {
@@ -61,7 +61,7 @@ func TestTruncatedSegment_CompletesNoSync(t *testing.T) {
 				}
 			}
 			must(d.Close())
-			if err := <-synced; !errors.Is(err, ErrAstray) {
+			if err := <-synced; !errors.Is(err, ErrFilesMissing) {
 				t.Errorf("after Close the sync returned %v", err)
 			}
 		})

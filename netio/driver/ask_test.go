@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	calls "github.com/detcd/detcd/node/call"
+	calls "github.com/detcd/detcd/node/api/call"
 )
 
 type waiter chan calls.Result

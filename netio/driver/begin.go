@@ -3,8 +3,8 @@ package driver
 import (
 	"context"
 
-	"github.com/detcd/detcd/interleave/atomic"
-	calls "github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	calls "github.com/detcd/detcd/node/api/call"
 )
 
 // Turn queues fn to run in the event loop, in call order, and does not wait. It returns false if

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	calls "github.com/detcd/detcd/node/call"
+	calls "github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/watch"
 )
 
@@ -170,9 +170,9 @@ func TestDriver_AttachKeepsTheOrder(t *testing.T) {
 	go d.Receive(2, []byte("a long turn"))
 	<-entered
 	var woken []int
-	interests := make([]*watch.Interest, 10)
+	interests := make([]*watch.WatchedRange, 10)
 	for i := range interests {
-		interests[i] = watch.NewInterest([]byte("k"), nil, func() { woken = append(woken, i) })
+		interests[i] = watch.NewWatchedRange([]byte("k"), nil, func() { woken = append(woken, i) })
 		d.Attach(interests[i], 1)
 	}
 	d.Detach(interests[3])
@@ -181,10 +181,10 @@ func TestDriver_AttachKeepsTheOrder(t *testing.T) {
 	d.Detach(interests[5])
 	close(leave)
 	do(t, d, func() {
-		if n := f.hub.Stats().Interests; n != 9 {
+		if n := f.registry.Stats().WatchedRanges; n != 9 {
 			t.Errorf("%d interests are attached, want 9", n)
 		}
-		f.hub.Publish(f.view, true)
+		f.registry.Publish(f.view, true)
 		if want := []int{0, 1, 2, 4, 6, 7, 8, 9, 3}; !slices.Equal(woken, want) {
 			t.Errorf("woken in the order %v, want %v", woken, want)
 		}
@@ -194,7 +194,7 @@ func TestDriver_AttachKeepsTheOrder(t *testing.T) {
 	}
 	d.Attach(interests[5], 1)
 	d.Detach(interests[0])
-	if n := f.hub.Stats().Interests; n != 9 {
+	if n := f.registry.Stats().WatchedRanges; n != 9 {
 		t.Errorf("%d interests after the end, want the 9 of before", n)
 	}
 }

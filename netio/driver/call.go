@@ -3,10 +3,10 @@ package driver
 import (
 	"context"
 
-	"github.com/detcd/detcd/interleave"
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/node"
-	calls "github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/internal/interleave"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	calls "github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 )
 
 // States of a call. It leaves callWaiting once, by compare-and-swap: either the member delivers the
@@ -23,7 +23,7 @@ type call struct {
 	state   atomic.Uint32
 	driver  *Driver
 	need    calls.Need
-	request *calls.Question // submits need, and passes the result to complete
+	request *calls.Submitter // submits need, and passes the result to complete
 	// result is written before the state becomes callCompleted.
 	result calls.Result
 	done   chan struct{} // capacity 1
@@ -40,7 +40,7 @@ func newCall(d *Driver, need calls.Need) *call {
 	c, ok := d.callPool.Get().(*call)
 	if !ok {
 		c = &call{driver: d, done: make(chan struct{}, 1)}
-		c.request = calls.NewQuestion(c.complete)
+		c.request = calls.NewSubmitter(c.complete)
 	}
 	c.state.Store(callWaiting)
 	c.need = need
@@ -91,7 +91,7 @@ func (c *call) reject() {
 // had no effect.
 func (c *call) rejectionError() error {
 	if c.need.Kind == calls.Propose || c.need.Kind == calls.ChangeMembers {
-		return node.ErrElsewhere
+		return core.ErrNotProposable
 	}
 	return ErrStopped
 }

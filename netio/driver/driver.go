@@ -4,8 +4,8 @@
 // itself: an inline turn. The package also provides the member's clock and lanes, and lets API
 // handlers wait for the member (Wait).
 //
-// Package node/call defines the calls. The caller builds the member: New, then node.Open with Clock
-// and Lane, then Start. Other netio packages provide the network and disk.
+// Package node/api/call defines the calls. The caller builds the member: New, then node.Open with
+// Clock and Lane, then Start. Other netio packages provide the network and disk.
 //
 // Concurrency: Clock, Lane and Start are called first, from one goroutine. After that, any
 // goroutine may call a Driver's methods. One goroutine at a time runs a turn, and the inbox's lock
@@ -20,11 +20,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/interleave/sync"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/sync"
 	"github.com/detcd/detcd/node"
-	calls "github.com/detcd/detcd/node/call"
+	calls "github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Driven is the member that a driver runs: *node.Member. Only TryLinearize and AcquireView may be
@@ -32,10 +34,10 @@ import (
 type Driven interface {
 	calls.Replica
 	Receive(from port.MemberID, payload []byte)
-	Greeted(from port.MemberID, f port.Formats)
-	Dismissed(by port.MemberID)
+	PeerConnected(from port.MemberID, f port.Formats)
+	ReportedRemoved(by port.MemberID)
 	Gone(peer port.MemberID)
-	TryLinearize() (*View, bool)
+	TryLinearize() (*statemachine.View, bool)
 	Stop(done func())
 	EndTurn()
 }
@@ -76,7 +78,7 @@ type Driver struct {
 	loopDone   chan struct{} // closed after the last turn
 	exiting    atomic.Bool   // set once the loop starts to exit
 	callPool   sync.Pool     // of *call
-	status     atomic.Pointer[Status]
+	status     atomic.Pointer[node.Status]
 	hooks      atomic.Pointer[turnHooks] // nil if there are none
 	inboxEmpty func() bool               // inbox.empty, bound once
 
@@ -97,7 +99,7 @@ func New(o Options) *Driver {
 		o.StopLimit = defaultStopLimit
 	}
 	d := &Driver{options: o, failed: make(chan error, 1), loopDone: make(chan struct{})}
-	d.status.Store(&Status{})
+	d.status.Store(&node.Status{})
 	d.inbox.init(o.InboxBytes, o.InboxMessages)
 	d.inboxEmpty = d.inbox.empty
 	d.clock.init()
@@ -110,9 +112,9 @@ func (d *Driver) Clock() port.Clock { return &d.clock }
 // Lane returns a new lane, an ordered work queue with its own goroutine.
 func (d *Driver) Lane() port.Lane { return d.addLane(false) }
 
-// SpareLane is like Lane, for optional work. Work that has not begun when the member stops is
+// OptionalLane is like Lane, for optional work. Work that has not begun when the member stops is
 // dropped, and the stop still counts as graceful.
-func (d *Driver) SpareLane() port.Lane { return d.addLane(true) }
+func (d *Driver) OptionalLane() port.Lane { return d.addLane(true) }
 
 func (d *Driver) addLane(optional bool) port.Lane {
 	l := newLane(d, optional)
@@ -145,7 +147,7 @@ func (d *Driver) Wait(ctx context.Context, need calls.Need) calls.Result {
 
 // TryLinearize returns a view with all acknowledged writes, if that needs no turn, as in a
 // single-member cluster. The caller must release it.
-func (d *Driver) TryLinearize() (*View, bool) {
+func (d *Driver) TryLinearize() (*statemachine.View, bool) {
 	v, ok := d.member.TryLinearize()
 	// The order matters: an aborted member does not know that it has stopped, and another may have
 	// replaced it.
@@ -172,16 +174,16 @@ func (d *Driver) Ask(waits []calls.Wait) {
 
 // Propose proposes an internal request, rather than a client's, and waits until it is applied. The
 // member takes ownership of r. Errors are those of Wait.
-func (d *Driver) Propose(ctx context.Context, r *pb.InternalRaftRequest) (Applied, error) {
-	result := d.Wait(ctx, calls.Need{Kind: calls.Propose, Request: r, Rank: node.Rank{First: true}})
+func (d *Driver) Propose(ctx context.Context, r *pb.InternalRaftRequest) (core.Applied, error) {
+	result := d.Wait(ctx, calls.Need{Kind: calls.Propose, Request: r, Priority: core.Priority{Urgent: true}})
 	return result.Applied, result.Err
 }
 
 // View returns the member's newest view, which may be stale. The caller must release it.
-func (d *Driver) View() *View { return d.member.AcquireView() }
+func (d *Driver) View() *statemachine.View { return d.member.AcquireView() }
 
 // Status returns the member's status as of its last turn. It does not block.
-func (d *Driver) Status() Status { return *d.status.Load() }
+func (d *Driver) Status() node.Status { return *d.status.Load() }
 
 // Receive passes a peer's message to the member, which takes ownership of payload. It blocks while
 // the inbox is full.
@@ -201,13 +203,13 @@ func (d *Driver) submit(it item, idle func() bool) (open bool) {
 	return open
 }
 
-// Greeted passes the format versions of a peer's handshake to the member. It does not block.
-func (d *Driver) Greeted(from port.MemberID, f port.Formats) {
+// PeerConnected passes the format versions of a peer's handshake to the member. It does not block.
+func (d *Driver) PeerConnected(from port.MemberID, f port.Formats) {
 	d.inbox.push(item{kind: itemPeerFormats, from: from, formats: f})
 }
 
-// Dismissed notifies the member that a peer reports it as removed. It does not block.
-func (d *Driver) Dismissed(by port.MemberID) {
+// ReportedRemoved notifies the member that a peer reports it as removed. It does not block.
+func (d *Driver) ReportedRemoved(by port.MemberID) {
 	d.inbox.push(item{kind: itemRemoved, from: by})
 }
 
@@ -222,8 +224,8 @@ func (d *Driver) Fail(err error) {
 	d.failOnce.Do(func() { d.failed <- err })
 }
 
-// Failed delivers the member's fatal error, or a *Bug, at most once. The member then fails all
-// calls until Stop.
+// Failed delivers the member's fatal error, or a *PanicError, at most once. The member then fails
+// all calls until Stop.
 func (d *Driver) Failed() <-chan error { return d.failed }
 
 // Stop stops the member, which transfers leadership, completes pending calls and finishes running
@@ -364,9 +366,9 @@ func (d *Driver) handle(it *item) {
 	case itemFunc:
 		it.fn()
 	case itemPeerFormats:
-		d.member.Greeted(it.from, it.formats)
+		d.member.PeerConnected(it.from, it.formats)
 	case itemRemoved:
-		d.member.Dismissed(it.from)
+		d.member.ReportedRemoved(it.from)
 	case itemPeerExited:
 		d.member.Gone(it.from)
 	case itemStop:
@@ -383,5 +385,5 @@ func (d *Driver) startCall(c *call) {
 	d.pending.add(c)
 	need := c.need
 	c.need.Request = nil // the member owns it now
-	c.request.Ask(d.member, need)
+	c.request.Submit(d.member, need)
 }

@@ -8,11 +8,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
-	calls "github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/lessor"
+	calls "github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // fake is a member that answers proposals after a trip through its lane, and reads at the end of the turn. It notices calls
@@ -21,7 +24,7 @@ type fake struct {
 	t     *testing.T
 	clock port.Clock
 	lane  port.Lane
-	view  *View
+	view  *statemachine.View
 
 	turning  atomic.Bool
 	received []string
@@ -34,7 +37,7 @@ type fake struct {
 	held []func()
 	// onReceive is called for each message.
 	onReceive func(payload []byte)
-	hub       watch.Hub
+	registry  watch.Registry
 	ignoreEnd bool // Stop never finishes
 	local     bool // reads need no turn
 }
@@ -59,16 +62,16 @@ func (f *fake) enter() func() {
 	return func() { f.turning.Store(false) }
 }
 
-func (f *fake) Greeted(port.MemberID, port.Formats) {}
-func (f *fake) Gone(port.MemberID)                  {}
+func (f *fake) PeerConnected(port.MemberID, port.Formats) {}
+func (f *fake) Gone(port.MemberID)                        {}
 
-func (f *fake) Dismissed(port.MemberID) {}
+func (f *fake) ReportedRemoved(port.MemberID) {}
 
-func (f *fake) ChangeMembers(node.Change, func(node.Applied, error)) {}
+func (f *fake) ChangeMembers(membership.Change, func(core.Applied, error)) {}
 
-func (f *fake) HandOver(port.MemberID, func(error)) {}
+func (f *fake) TransferLeadership(port.MemberID, func(error)) {}
 
-func (f *fake) Tidy() {}
+func (f *fake) ReleaseSpace() {}
 
 func (f *fake) Receive(_ port.MemberID, payload []byte) {
 	defer f.enter()()
@@ -78,14 +81,14 @@ func (f *fake) Receive(_ port.MemberID, payload []byte) {
 	}
 }
 
-func (f *fake) Propose(_ node.Rank, _ *pb.InternalRaftRequest, done func(Applied, error)) {
+func (f *fake) Propose(_ core.Priority, _ *pb.InternalRaftRequest, done func(core.Applied, error)) {
 	defer f.enter()()
 	answer := func() {
 		f.index++
-		done(Applied{Index: f.index}, nil)
+		done(core.Applied{Index: f.index}, nil)
 	}
 	if f.stopping { // it gives its lane nothing to do any more
-		f.answer(func() { done(Applied{}, ErrStopped) })
+		f.answer(func() { done(core.Applied{}, ErrStopped) })
 		return
 	}
 	if f.hold {
@@ -95,7 +98,7 @@ func (f *fake) Propose(_ node.Rank, _ *pb.InternalRaftRequest, done func(Applied
 	f.lane.Run(func() {}, func() { f.pending = append(f.pending, answer) })
 }
 
-func (f *fake) Linearize(_ node.Rank, done func(*View, error)) {
+func (f *fake) Linearize(_ core.Priority, done func(*statemachine.View, error)) {
 	defer f.enter()()
 	f.answer(func() {
 		f.view.Acquire()
@@ -109,11 +112,11 @@ func (f *fake) Renew(id int64, done func(int64, error)) {
 	f.answer(func() { done(id, nil) })
 }
 
-func (f *fake) LeaseEnds() []lessor.End { return nil }
+func (f *fake) LeaseDeadlines() []lease.Deadline { return nil }
 
-func (f *fake) TimeToLive(id int64, done func(LeaseTTL, error)) {
+func (f *fake) TimeToLive(id int64, done func(lease.TTL, error)) {
 	defer f.enter()()
-	f.answer(func() { done(LeaseTTL{Granted: id, Found: true}, nil) })
+	f.answer(func() { done(lease.TTL{Granted: id, Found: true}, nil) })
 }
 
 func (f *fake) AwaitLeader(done func(error)) {
@@ -129,16 +132,18 @@ func (f *fake) answer(answer func()) {
 	f.pending = append(f.pending, answer)
 }
 
-func (f *fake) Watch() *watch.Hub { return &f.hub }
+func (f *fake) Watch() *watch.Registry { return &f.registry }
 
-func (f *fake) TryLinearize() (*View, bool) {
+func (f *fake) TryLinearize() (*statemachine.View, bool) {
 	if f.local && f.view.Acquire() {
 		return f.view, true
 	}
 	return nil, false
 }
-func (f *fake) AcquireView() *View { f.view.Acquire(); return f.view }
-func (f *fake) Status() Status     { return Status{Standing: node.Standing{Term: uint64(f.ends)}} }
+func (f *fake) AcquireView() *statemachine.View { f.view.Acquire(); return f.view }
+func (f *fake) Status() node.Status {
+	return node.Status{RaftState: core.RaftState{Term: uint64(f.ends)}}
+}
 
 func (f *fake) Stop(done func()) {
 	defer f.enter()()
@@ -181,7 +186,7 @@ func inTurn(d *Driver, fn func()) error {
 	})
 }
 
-func linearize(d *Driver, ctx context.Context) (*View, error) {
+func linearize(d *Driver, ctx context.Context) (*statemachine.View, error) {
 	a := d.Wait(ctx, calls.Need{Kind: calls.Linearize})
 	return a.View, a.Err
 }
@@ -191,10 +196,10 @@ func renew(d *Driver, ctx context.Context, lease int64) (ttl int64, err error) {
 	return a.Lease.Granted, a.Err
 }
 
-func timeToLive(d *Driver, ctx context.Context, lease int64) (LeaseTTL, error) {
+func timeToLive(d *Driver, ctx context.Context, lease int64) (lease.TTL, error) {
 	a := d.Wait(ctx, calls.Need{Kind: calls.TimeToLive, Lease: lease})
 	return a.Lease, a.Err
 }
 
 // AwaitValue implements call.Replica.
-func (f *fake) AwaitValue(_ *statemachine.ValueError, done func()) { done() }
+func (f *fake) AwaitValue(_ *store.ValueError, done func()) { done() }

@@ -11,9 +11,9 @@ type turnHooks struct {
 	afterTurn func(idle func() bool)
 }
 
-// Errands sets hooks that run before and after each turn, on the turn's goroutine. afterTurn may do
+// SetTurnHooks sets hooks that run before and after each turn, on the turn's goroutine. afterTurn may do
 // work that the turn has deferred, as long as idle returns true. It must not block.
-func (d *Driver) Errands(beforeTurn func(), afterTurn func(idle func() bool)) {
+func (d *Driver) SetTurnHooks(beforeTurn func(), afterTurn func(idle func() bool)) {
 	d.hooks.Store(&turnHooks{beforeTurn, afterTurn})
 }
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	calls "github.com/detcd/detcd/node/call"
+	calls "github.com/detcd/detcd/node/api/call"
 )
 
 // notes is what happens in several goroutines, in order.
@@ -30,14 +30,14 @@ func (n *notes) take() []string {
 
 // What a turn leaves is done once it is over, by whoever took it; a lane does it only while it has
 // nothing else to do.
-func TestErrands_FollowTheirTurn(t *testing.T) {
+func TestTurnHooks_FollowTheirTurn(t *testing.T) {
 	f := newFake(t)
 	var n notes
 	done := make(chan struct{}, 10)
 	f.onReceive = func([]byte) { n.add("turn") }
 	d := f.start(Options{})
 	asleep(d)
-	d.Errands(func() { n.add("hold") }, func(free func() bool) {
+	d.SetTurnHooks(func() { n.add("hold") }, func(free func() bool) {
 		if free() {
 			n.add("do")
 		} else {

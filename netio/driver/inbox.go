@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/detcd/detcd/interleave/sync"
+	"github.com/detcd/detcd/internal/interleave/sync"
 	"github.com/detcd/detcd/node/port"
 )
 

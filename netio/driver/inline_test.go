@@ -9,8 +9,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
-	calls "github.com/detcd/detcd/node/call"
+	calls "github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 )
 
 // asleep waits until the driver's goroutine sleeps, so that the next to put something in is a guest.
@@ -167,8 +167,8 @@ func TestDriver_CutOffAnswersWhatWaits(t *testing.T) {
 	}
 	stopped := make(chan error, 1)
 	go func() { stopped <- d.Stop(context.Background()) }()
-	if err := <-refused; err != node.ErrElsewhere {
-		t.Errorf("the answer is %v, want %v", err, node.ErrElsewhere)
+	if err := <-refused; err != core.ErrNotProposable {
+		t.Errorf("the answer is %v, want %v", err, core.ErrNotProposable)
 	}
 	close(leave)
 	if err := <-stopped; err != ErrNotGraceful {

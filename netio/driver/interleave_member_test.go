@@ -16,42 +16,45 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/interleave"
-	"github.com/detcd/detcd/interleave/explore"
+	"github.com/detcd/detcd/internal/interleave"
+	"github.com/detcd/detcd/internal/interleave/explore"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node"
-	calls "github.com/detcd/detcd/node/call"
+	calls "github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // whole is a scenario's member with its driver, and what its clients were told. It is the member's network, logger and observer, too.
 type whole struct {
-	node.Ignore
+	core.NopObserver
 	*explore.Schedule
-	driver *Driver
-	member *node.Member
-	gate   *calls.Gate
+	driver   *Driver
+	member   *node.Member
+	admitter *calls.Admitter
 
 	mu      sync.Mutex // nobody comes to a point while holding it
 	stamps  uint64
 	log     []linearizability.Applied
-	first   []linearizability.Moment // of each entry, from index 1 on
+	first   []linearizability.Timestamp // of each entry, from index 1 on
 	history linearizability.History
 	watches []*watches.Record
 }
 
 // open starts a member that is a cluster by itself, and waits until it leads.
 func open(s *explore.Schedule) *whole {
-	w := &whole{Schedule: s, driver: New(Options{StopLimit: time.Hour}), gate: &calls.Gate{Limits: calls.DefaultLimits()}}
+	w := &whole{Schedule: s, driver: New(Options{StopLimit: time.Hour}), admitter: &calls.Admitter{Limits: calls.DefaultLimits()}}
 	d, log, snapshots := w.driver, world.NewDisk(), world.NewDisk()
-	m, err := node.Open(node.Config{ID: 1, ClusterID: 1, Life: 1, SegmentBytes: 64 << 10, Bootstrap: []node.Peer{{ID: 1, Name: "a", PeerURLs: []string{"http://a"}}}}, node.Ports{
-		Clock: d.Clock(), Network: w, WALDisk: log, SnapshotDisk: snapshots, WALLane: d.Lane(), SnapshotLane: d.Lane(), ReachLane: d.Lane(), ScrubLane: d.SpareLane(),
+	m, err := node.Open(core.Config{ID: 1, ClusterID: 1, RunID: 1, SegmentBytes: 64 << 10, Bootstrap: []core.Peer{{ID: 1, Name: "a", PeerURLs: []string{"http://a"}}}}, node.Ports{
+		Clock: d.Clock(), Network: w, WALDisk: log, SnapshotDisk: snapshots, WALLane: d.Lane(), SnapshotLane: d.Lane(), WatermarkLane: d.Lane(), ScrubLane: d.OptionalLane(),
 		Logger: w, Observer: w,
 	})
 	if err != nil {
@@ -85,15 +88,15 @@ func (w *whole) Log(level port.Level, msg string, kv ...any) {
 	}
 }
 
-// Failed implements node.Observer.
+// Failed implements core.Observer.
 func (w *whole) Failed(err error) { w.Errorf("the member failed: %v", err) }
 
-// Committed implements node.Observer.
-func (w *whole) Committed(e node.LogEntry) {
+// Committed implements core.Observer.
+func (w *whole) Committed(e core.LogEntry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.first = append(w.first, linearizability.Moment{Stamp: w.stamp()})
-	b, err := statemachine.Decode(e.Data, format.Newest)
+	w.first = append(w.first, linearizability.Timestamp{Stamp: w.stamp()})
+	b, err := logentry.Decode(e.Data, format.Newest)
 	if err != nil {
 		return // raft's own, or a change of members
 	}
@@ -108,9 +111,9 @@ func (w *whole) stamp() uint64 {
 	return w.stamps
 }
 
-// ask makes a request and notes what comes of it, as the door does for a client.
+// ask makes a request and notes what comes of it, as the API server does for a client.
 func ask[Req proto.Message, Resp any](w *whole, ctx context.Context, client int, u *calls.Unary[Req, Resp], r Req, message func(Resp) proto.Message) (Resp, error) {
-	w.Note("asks: %v", linearizability.Text(r))
+	w.Note("asks: %v", linearizability.FormatMessage(r))
 	w.mu.Lock()
 	op := len(w.history)
 	w.history = append(w.history, linearizability.Operation{Client: client, Call: w.stamp(), Return: linearizability.Never, Request: proto.Clone(r),
@@ -118,8 +121,8 @@ func ask[Req proto.Message, Resp any](w *whole, ctx context.Context, client int,
 	w.mu.Unlock()
 	var p calls.Pending[Req, Resp]
 	reads := false
-	p.Begin(w.gate, w.driver, calls.Caller{}, u, r)
-	for need := p.Next(); need.Kind != calls.Nothing; need = p.Next() {
+	p.Begin(w.admitter, w.driver, calls.Caller{}, u, r)
+	for need := p.Next(); need.Kind != calls.Finished; need = p.Next() {
 		var got calls.Result
 		if got.Err = ctx.Err(); got.Err == nil && need.Kind != calls.Work {
 			got = w.driver.Wait(ctx, need)
@@ -130,7 +133,7 @@ func ask[Req proto.Message, Resp any](w *whole, ctx context.Context, client int,
 		reads = reads || need.Kind == calls.Linearize
 		p.Resume(got)
 	}
-	resp, o, err := p.Answer()
+	resp, o, err := p.Response()
 	defer p.Release()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -141,9 +144,9 @@ func ask[Req proto.Message, Resp any](w *whole, ctx context.Context, client int,
 	}
 	switch {
 	case err == nil:
-		h.Outcome, h.Response, h.Return = linearizability.Answered, message(resp), w.stamp()
-	case reads || o.Status.ID == 0 || h.Index != 0 || node.CertainlyNotApplied(err):
-		h.Outcome, h.Return = linearizability.Refused, w.stamp()
+		h.Outcome, h.Response, h.Return = linearizability.Succeeded, message(resp), w.stamp()
+	case reads || o.Status.ID == 0 || h.Index != 0 || request.CertainlyNotApplied(err):
+		h.Outcome, h.Return = linearizability.Rejected, w.stamp()
 	}
 	w.Note("is answered: %v %v", h.Response, err)
 	return resp, err
@@ -163,13 +166,13 @@ func (w *whole) act(ctx context.Context, client, n int) {
 		v.Release()
 		_, _ = ask(w, ctx, client, &calls.Compact, r, same[*pb.CompactionResponse])
 	case 2, 3, 4:
-		_, _ = ask(w, ctx, client, &calls.Range, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: w.Draw(4) == 0}, func(a calls.RangeAnswer) proto.Message { return a.Response() })
+		_, _ = ask(w, ctx, client, &calls.Range, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: w.Draw(4) == 0}, func(a calls.RangeResponse) proto.Message { return a.Response() })
 	default:
 		_, _ = ask(w, ctx, client, &calls.Put, &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "%d.%d", client, n)}, same[*pb.PutResponse])
 	}
 }
 
-// watcher is a client with some watches on one stream, and the stream's side of the door.
+// watcher is a client with some watches on one stream, and the stream's side of the API server.
 type watcher struct {
 	*whole
 	id       int
@@ -183,7 +186,7 @@ type watcher struct {
 }
 
 // Attach implements watch.Port. It notes the watches that may have missed something: a compaction came before they were attached.
-func (c *watcher) Attach(i *watch.Interest, from int64) {
+func (c *watcher) Attach(i *watch.WatchedRange, from int64) {
 	c.driver.Attach(i, from)
 	records := c.records
 	c.driver.Turn(func(m calls.Replica) {
@@ -191,17 +194,17 @@ func (c *watcher) Attach(i *watch.Interest, from int64) {
 		defer v.Release()
 		if v.CompactRevision() > from {
 			for _, r := range records {
-				r.Unsure = true
+				r.MissedUnknown = true
 			}
 		}
 	})
 }
 
 // AcquireView and Detach implement watch.Port.
-func (c *watcher) AcquireView() *View       { return c.driver.AcquireView() }
-func (c *watcher) Detach(i *watch.Interest) { c.driver.Detach(i) }
+func (c *watcher) AcquireView() *statemachine.View { return c.driver.AcquireView() }
+func (c *watcher) Detach(i *watch.WatchedRange)    { c.driver.Detach(i) }
 
-// watch opens a stream. Its goroutine does what the door's does.
+// watch opens a stream. Its goroutine does what the API server's does.
 func (w *whole) watch(id int) *watcher {
 	c := &watcher{whole: w, id: id, wake: make(chan struct{}, 1), requests: make(chan *pb.WatchRequest), byID: map[int64]*watches.Record{}}
 	later := func(fn func()) { w.driver.Turn(func(calls.Replica) { fn() }) }
@@ -277,18 +280,18 @@ func (c *watcher) handle(r *pb.WatchRequest) {
 
 // told notes a response.
 func (c *watcher) told(r *pb.WatchResponse) {
-	c.Note("is told: %v", linearizability.Text(r))
+	c.Note("is told: %v", linearizability.FormatMessage(r))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	told := watches.Told{Stamp: c.stamp(), Response: r}
+	told := watches.Received{Stamp: c.stamp(), Response: r}
 	if r.GetCreated() {
 		c.byID[r.GetWatchId()], c.pending = c.pending[0], c.pending[1:]
 	}
 	if r.GetWatchId() == watch.EveryWatch {
 		c.asked = 0
 		for _, rec := range c.records {
-			if len(rec.Told) > 0 && !rec.Told[len(rec.Told)-1].Response.GetCanceled() {
-				rec.Told = append(rec.Told, told)
+			if len(rec.Responses) > 0 && !rec.Responses[len(rec.Responses)-1].Response.GetCanceled() {
+				rec.Responses = append(rec.Responses, told)
 			}
 		}
 		return
@@ -297,7 +300,7 @@ func (c *watcher) told(r *pb.WatchResponse) {
 		c.asked = 0 // it may have been the last one
 	}
 	rec := c.byID[r.GetWatchId()]
-	rec.Told = append(rec.Told, told)
+	rec.Responses = append(rec.Responses, told)
 }
 
 // ask has the client make some requests on its stream.
@@ -326,10 +329,10 @@ func (c *watcher) ask() {
 func (w *whole) judge(settled bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	truth := linearizability.NewTruth(w.log, func(index uint64) linearizability.Moment { return w.first[index-1] })
-	broken := []*linearizability.Violation{requests.CheckWitness(w.log, w.history), requests.CheckRevisions(w.history), watches.Check(truth, w.watches)}
+	committed := linearizability.NewCommittedLog(w.log, func(index uint64) linearizability.Timestamp { return w.first[index-1] })
+	broken := []*linearizability.Violation{requests.CheckWitness(w.log, w.history), requests.CheckRevisions(w.history), watches.Check(committed, w.watches)}
 	if settled {
-		broken = append(broken, watches.CheckCaughtUp(truth, w.watches, truth.Revision()))
+		broken = append(broken, watches.CheckCaughtUp(committed, w.watches, committed.Revision()))
 	}
 	for _, v := range broken {
 		if v != nil {

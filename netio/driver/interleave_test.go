@@ -13,9 +13,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/interleave/explore"
-	"github.com/detcd/detcd/node"
-	calls "github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/internal/interleave/explore"
+	calls "github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // hands is a scenario's driver, whose member is a fake, and what must come true of it.
@@ -45,7 +46,7 @@ func (h *hands) settled(t *testing.T) {
 	}
 	select {
 	case err := <-h.driver.Failed():
-		h.Errorf("%v\n%s", err, err.(*Bug).Stack)
+		h.Errorf("%v\n%s", err, err.(*PanicError).Stack)
 	default:
 	}
 }
@@ -55,12 +56,12 @@ func (h *hands) call(ctx context.Context, lease int64) (there bool) {
 	var err error
 	switch h.Draw(4) {
 	case 0:
-		var a Applied
+		var a core.Applied
 		if a, err = h.driver.Propose(ctx, &pb.InternalRaftRequest{}); err == nil && a.Index == 0 {
 			h.Errorf("a proposal was answered with nothing")
 		}
 	case 1:
-		var v *View
+		var v *statemachine.View
 		if v, err = linearize(h.driver, ctx); err == nil {
 			if v == nil {
 				h.Errorf("a read was answered with nothing")
@@ -75,7 +76,7 @@ func (h *hands) call(ctx context.Context, lease int64) (there bool) {
 		}
 	}
 	h.Note("call %d: %v", lease, err)
-	ended := errors.Is(err, ErrStopped) || errors.Is(err, node.ErrElsewhere)
+	ended := errors.Is(err, ErrStopped) || errors.Is(err, core.ErrNotProposable)
 	if err != nil && !ended && (ctx.Err() == nil || !errors.Is(err, ctx.Err())) {
 		h.Errorf("call %d ended with %v", lease, err)
 	}

@@ -3,7 +3,7 @@ package driver
 import (
 	"context"
 
-	"github.com/detcd/detcd/interleave/sync"
+	"github.com/detcd/detcd/internal/interleave/sync"
 	"github.com/detcd/detcd/node/port"
 )
 

@@ -5,7 +5,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	calls "github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node"
+	calls "github.com/detcd/detcd/node/api/call"
 )
 
 // Observer is notified of each turn, on the turn's goroutine, so its methods must be fast.
@@ -14,7 +15,7 @@ type Observer interface {
 	TurnBegins(start time.Time, late time.Duration, load Load)
 	// TurnEnded receives the number of timers fired, and the member's new status. The status is
 	// shared, and must not be modified.
-	TurnEnded(took time.Duration, timers int, s *Status)
+	TurnEnded(took time.Duration, timers int, s *node.Status)
 }
 
 // Load counts a turn's items by kind. It reveals only the sizes of keys and values.

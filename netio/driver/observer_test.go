@@ -6,7 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	calls "github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node"
+	calls "github.com/detcd/detcd/node/api/call"
 )
 
 func TestLoad_CountsKindsAndSizes(t *testing.T) {
@@ -42,7 +43,7 @@ func (m messageTurns) TurnBegins(_ time.Time, _ time.Duration, l Load) {
 	}
 }
 
-func (messageTurns) TurnEnded(time.Duration, int, *Status) {}
+func (messageTurns) TurnEnded(time.Duration, int, *node.Status) {}
 
 // So it is known what a turn has that never ends.
 func TestObserver_IsToldBeforeTheMember(t *testing.T) {

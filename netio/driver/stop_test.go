@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 func TestDriver_StopAnswersWhatWaits(t *testing.T) {
@@ -39,7 +39,7 @@ func TestDriver_StopAnswersWhatWaits(t *testing.T) {
 	if !f.stopping {
 		t.Error("the member was not told to stop")
 	}
-	if _, err := d.Propose(context.Background(), &pb.InternalRaftRequest{}); !errors.Is(err, node.ErrElsewhere) {
+	if _, err := d.Propose(context.Background(), &pb.InternalRaftRequest{}); !errors.Is(err, core.ErrNotProposable) {
 		t.Errorf("after the end: error %v, want ErrElsewhere", err)
 	}
 	if _, err := linearize(d, context.Background()); !errors.Is(err, ErrStopped) {

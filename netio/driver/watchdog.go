@@ -4,7 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/node"
 )
 
 // WatchdogInterval is how often Watchdog.Check must be called.
@@ -19,7 +20,7 @@ var errStuck = errors.New("the event loop has not run for a minute")
 // Watchdog detects an event loop that has stopped ticking. It counts checks instead of time: while
 // the whole process is paused there are none, so a pause does not count. The zero value is ready.
 type Watchdog struct {
-	last   *Status // belongs to the caller of Check
+	last   *node.Status // belongs to the caller of Check
 	missed atomic.Int64
 }
 

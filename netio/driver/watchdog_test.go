@@ -4,7 +4,8 @@ import (
 	"context"
 	"testing"
 
-	calls "github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node"
+	calls "github.com/detcd/detcd/node/api/call"
 )
 
 func TestWatchdog_FailsWhileATurnIsStuck(t *testing.T) {
@@ -43,7 +44,7 @@ func TestWatchdog_FailsWhileATurnIsStuck(t *testing.T) {
 }
 
 func TestWatchdog_SparesAFailedOrInstallingMember(t *testing.T) {
-	for _, s := range []*Status{{Failed: ErrStopped}, {Installing: true}} {
+	for _, s := range []*node.Status{{Failed: ErrStopped}, {Installing: true}} {
 		d := New(Options{})
 		d.status.Store(s)
 		var w Watchdog

@@ -12,17 +12,17 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/statemachine"
 )
 
 // Claim opens a directory for a takeover at startup, without modifying it. Open only keeps etcd
 // from starting; Claim locks out all other processes. limits are the member's.
-func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error) {
+func Claim(dataDir, walDir string, limits core.Limits) (_ *boot.Etcd, err error) {
 	var closers []io.Closer
 	release := func() (err error) {
 		for _, c := range closers {
@@ -36,7 +36,7 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 		}
 	}()
 	// A restore may be copied into the directory of a running detcd.
-	if lock, err := disk.Share(filepath.Join(dataDir, datadir.LockName)); err == nil {
+	if lock, err := disk.OpenShared(filepath.Join(dataDir, datadir.LockName)); err == nil {
 		closers = append(closers, lock)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -88,14 +88,14 @@ func Claim(dataDir, walDir string, limits node.Limits) (_ *boot.Etcd, err error)
 // describe returns the directory's identity and state for the takeover.
 func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 	etcd := &boot.Etcd{Restored: d.Restored()}
-	etcd.Who = boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.clusterID}
-	etcd.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+	etcd.Identity = boot.Identity{Self: port.MemberID(d.Self.ID), Cluster: d.clusterID}
+	etcd.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 		if etcd.Restored { // must equal the state that detcdutl restores for other members
 			return d.importDatabase(b.Change)
 		}
 		return d.State(b.Change, b.TokenKey)
 	}
-	etcd.Who.Founding, err = d.Members()
+	etcd.Identity.InitialMembers, err = d.Members()
 	if err != nil {
 		return nil, err
 	}

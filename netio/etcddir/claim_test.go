@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // openedByEtcd opens the log of a directory as etcd does, with its locks.
@@ -57,16 +57,16 @@ func TestClaim_CountsMembersByTheWholeLog(t *testing.T) {
 		if err := errors.Join(w.Save(state, entries), w.Close()); err != nil {
 			t.Fatal(err)
 		}
-		etcd, err := Claim(dir, "", node.Limits{})
+		etcd, err := Claim(dir, "", core.Limits{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var ids []uint64
-		for _, p := range etcd.Who.Founding {
+		for _, p := range etcd.Identity.InitialMembers {
 			ids = append(ids, uint64(p.ID))
 		}
-		if fmt.Sprint(ids) != c.want || etcd.Restored || etcd.Who.Cluster != 99 {
-			t.Errorf("%v: members %v, restored %v, cluster %d", c, ids, etcd.Restored, etcd.Who.Cluster)
+		if fmt.Sprint(ids) != c.want || etcd.Restored || etcd.Identity.Cluster != 99 {
+			t.Errorf("%v: members %v, restored %v, cluster %d", c, ids, etcd.Restored, etcd.Identity.Cluster)
 		}
 		if err := etcd.Close(); err != nil {
 			t.Fatal(err)
@@ -86,7 +86,7 @@ func TestClaim_RefusesWhatItWouldGetWrong(t *testing.T) {
 		return dir
 	}
 	m := begun(t)
-	m.Refound([]statemachine.MemberInfo{{ID: 8, PeerURLs: []string{"http://127.0.0.1:2"}}},
+	m.RecoverAsNew([]logentry.MemberInfo{{ID: 8, PeerURLs: []string{"http://127.0.0.1:2"}}},
 		m.Published().ConfState())
 	m.Publish()
 	within := written(t)
@@ -99,7 +99,7 @@ func TestClaim_RefusesWhatItWouldGetWrong(t *testing.T) {
 		"would be moved aside":         {within, below},
 		"v2 API keys":                  {logged([]byte("\x08\x01\x12\x03PUT\x1a\x04/1/k")), ""},
 	} {
-		_, err := Claim(dirs[0], dirs[1], node.Limits{})
+		_, err := Claim(dirs[0], dirs[1], core.Limits{})
 		if err == nil || !strings.Contains(err.Error(), why) {
 			t.Errorf("error %v, want %q", err, why)
 		}
@@ -112,14 +112,14 @@ func TestClaim_RefusesWhileSomebodyWorksThere(t *testing.T) {
 	dir := written(t)
 	refused := func(who string) {
 		t.Helper()
-		if _, err := Claim(dir, "", node.Limits{}); !errors.Is(err, disk.ErrLocked) {
+		if _, err := Claim(dir, "", core.Limits{}); !errors.Is(err, disk.ErrLocked) {
 			t.Errorf("beside %s: error %v", who, err)
 		}
 	}
 	w := openedByEtcd(t, dir)
 	refused("etcd")
 	err := w.Close()
-	first, unclaimed := Claim(dir, "", node.Limits{})
+	first, unclaimed := Claim(dir, "", core.Limits{})
 	if err = errors.Join(err, unclaimed); err != nil {
 		t.Fatal(err)
 	}

@@ -19,11 +19,13 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 func put(key, value string) *pb.InternalRaftRequest {
@@ -38,9 +40,9 @@ func by(user string, revision uint64, r *pb.InternalRaftRequest) *pb.InternalRaf
 // begun is the state of a cluster with one member after the first entry, with some keys.
 func begun(t *testing.T) *statemachine.Machine {
 	t.Helper()
-	members := []node.Peer{{ID: 7, Name: "one", PeerURLs: []string{"http://127.0.0.1:1"}}}
+	members := []core.Peer{{ID: 7, Name: "one", PeerURLs: []string{"http://127.0.0.1:1"}}}
 	with := statemachine.Imported{Revision: 1, Compacted: -1}
-	offline.BeginWith(&with, members)
+	offline.SetInitialState(&with, members)
 	im, err := statemachine.NewImporter(with)
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +52,7 @@ func begun(t *testing.T) *statemachine.Machine {
 		t.Fatal(err)
 	}
 	apply(m, put("a", "1"), put("b", "2"), put("a", "3"))
-	m.Refound(m.Published().Members(), m.Published().ConfState()) // forgets who has proposed what
+	m.RecoverAsNew(m.Published().Members(), m.Published().ConfState()) // forgets who has proposed what
 	m.Rebase(1, 1)
 	m.Publish()
 	return m
@@ -60,7 +62,7 @@ func begun(t *testing.T) *statemachine.Machine {
 func apply(m *statemachine.Machine, requests ...*pb.InternalRaftRequest) {
 	t := newReplayer(m, 7, nil)
 	for _, r := range requests {
-		t.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
+		t.propose(logentry.NewBatch(logentry.Origin{}, []*pb.InternalRaftRequest{r}))
 	}
 	m.Publish()
 }
@@ -118,7 +120,7 @@ func readMachine(t *testing.T, dir string) (*Dir, *statemachine.Machine) {
 		t.Fatal(err)
 	}
 	m, err := d.State(func(with *statemachine.Imported) error {
-		offline.BeginWith(with, []node.Peer{{ID: 8, Name: "new", PeerURLs: []string{"http://127.0.0.1:2"}}})
+		offline.SetInitialState(with, []core.Peer{{ID: 8, Name: "new", PeerURLs: []string{"http://127.0.0.1:2"}}})
 		with.Auth.TokenKey = []byte("key")
 		return nil
 	}, func(*statemachine.View) string { return "key" })
@@ -349,17 +351,17 @@ func TestWrite_AfterAnInterruptionOnANewVolume(t *testing.T) {
 // lostFiles are files of values that can't be read.
 type lostFiles struct{}
 
-func (lostFiles) ReadPiece(statemachine.Piece, int, func() ([]byte, error)) ([]byte, error) {
+func (lostFiles) ReadExtent(store.Extent, int, func() ([]byte, error)) ([]byte, error) {
 	return nil, errors.New("the checksum is wrong")
 }
 
 func TestWrite_EndsAtAValueThatCantBeRead(t *testing.T) {
 	m := begun(t)
-	m.KeepOutside(statemachine.Outside{From: 100, Files: lostFiles{}})
+	m.SetExternal(store.External{From: 100, Files: lostFiles{}})
 	apply(m, put("large", strings.Repeat("x", 200)))
-	m.Written(m.Unwritten(0, 1<<20), []statemachine.Piece{{File: 1, Bytes: 200}})
+	m.Written(m.Unwritten(0, 1<<20), []store.Extent{{File: 1, Bytes: 200}})
 	dir := t.TempDir()
-	var unread *statemachine.ValueError
+	var unread *store.ValueError
 	if err := Write(dir, m.Publish(), 99, 1); !errors.As(err, &unread) || string(unread.Key) != "large" {
 		t.Errorf("error %v, want one that names the key", err)
 	}

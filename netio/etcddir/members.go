@@ -12,9 +12,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Restored reports whether the directory is fresh from `etcdutl snapshot restore` or Write. Both
@@ -26,8 +26,8 @@ func (d *Dir) Restored() bool {
 // Members returns all possible voters and learners according to the whole WAL, sorted by id. An
 // addition counts at once, a removal once it is committed. It starts from Raft's own records, as
 // the database of etcd 3.4 may list members from before a restore.
-func (d *Dir) Members() ([]node.Peer, error) {
-	log, members := d.log, map[uint64]node.Peer{}
+func (d *Dir) Members() ([]core.Peer, error) {
+	log, members := d.log, map[uint64]core.Peer{}
 	if d.Restored() { // the entries before the snapshot have names and URLs
 		var err error
 		if log, _, err = openWAL(d.walDir, nil); err != nil {
@@ -62,7 +62,7 @@ func (d *Dir) Members() ([]node.Peer, error) {
 		self.Name, self.PeerURLs = d.Self.Name, d.Self.PeerURLs // they may have been changed
 		members[d.Self.ID] = self
 	}
-	var peers []node.Peer
+	var peers []core.Peer
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		peers = append(peers, members[id])
 	}
@@ -71,22 +71,22 @@ func (d *Dir) Members() ([]node.Peer, error) {
 
 // hasMember reports whether the database lists a member.
 func (d *Dir) hasMember(id uint64) bool {
-	return slices.ContainsFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == id })
+	return slices.ContainsFunc(d.members, func(m logentry.MemberInfo) bool { return m.ID == id })
 }
 
 // peerOf returns the member of a configuration change, with its name and URLs if the change has
 // them.
-func peerOf(change *raftpb.ConfChange) node.Peer {
+func peerOf(change *raftpb.ConfChange) core.Peer {
 	var m struct {
 		Name     string   `json:"name"`
 		PeerURLs []string `json:"peerURLs"`
 	}
 	_ = json.Unmarshal(change.GetContext(), &m) // a removal has no context
-	return node.Peer{ID: port.MemberID(change.GetNodeId()), Name: m.Name, PeerURLs: m.PeerURLs}
+	return core.Peer{ID: port.MemberID(change.GetNodeId()), Name: m.Name, PeerURLs: m.PeerURLs}
 }
 
 // addSnapshotMembers adds the members as of the start snapshot.
-func (d *Dir) addSnapshotMembers(members map[uint64]node.Peer) error {
+func (d *Dir) addSnapshotMembers(members map[uint64]core.Peer) error {
 	state := d.startSnapshot.GetConfState()
 	if state == nil && d.startSnapshot.GetIndex() > 0 { // the WAL of 3.4 has no ConfState
 		snapshot, err := d.readStartSnapshot()
@@ -96,7 +96,7 @@ func (d *Dir) addSnapshotMembers(members map[uint64]node.Peer) error {
 		state = snapshot.GetMetadata().GetConfState()
 	}
 	for _, id := range slices.Concat(state.GetVoters(), state.GetLearners()) {
-		members[id] = node.Peer{ID: port.MemberID(id)}
+		members[id] = core.Peer{ID: port.MemberID(id)}
 	}
 	return nil
 }

@@ -16,27 +16,28 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/backup"
-	"github.com/detcd/detcd/node/datadir"
-	detcdwal "github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/backup/etcddb"
+	"github.com/detcd/detcd/node/storage/datadir"
+	detcdwal "github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Dir is an open data directory of a stopped etcd.
 type Dir struct {
 	// Self is the directory's member, as far as its own data shows.
-	Self statemachine.MemberInfo
+	Self logentry.MemberInfo
 	// Stored is the index of the last entry applied to the database.
 	Stored uint64
 	// End is the WAL's last entry. In a cluster, the directory with the latest one has all
 	// acknowledged writes.
 	End             detcdwal.LogEnd
 	clusterID       uint64
-	members         []statemachine.MemberInfo // from the database
+	members         []logentry.MemberInfo // from the database
 	snapDir, walDir string
 	startSnapshot   *walpb.Snapshot // the WAL is read from here
 	file            *os.File
-	database        *backup.File
+	database        *etcddb.File
 	log             *etcdWAL
 	lock            io.Closer
 }
@@ -59,7 +60,7 @@ func Open(dataDir, walDir string) (_ *Dir, err error) {
 		return nil, fmt.Errorf("%s: %w, but a detcd one", dataDir, ErrNoDir)
 	}
 	d := &Dir{snapDir: snap, walDir: walDir}
-	d.lock, err = disk.Share(path)
+	d.lock, err = disk.OpenShared(path)
 	if errors.Is(err, disk.ErrLocked) {
 		return nil, fmt.Errorf("%s: %w: stop etcd first", dataDir, disk.ErrLocked)
 	} else if err != nil {
@@ -108,9 +109,9 @@ func (d *Dir) openDatabase(path string) (summary *statemachine.Imported, err err
 	if err != nil {
 		return nil, err
 	}
-	d.database, err = backup.Open(d.file, info.Size())
+	d.database, err = etcddb.Open(d.file, info.Size())
 	if err == nil {
-		summary, err = d.database.About()
+		summary, err = d.database.Metadata()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -131,7 +132,7 @@ func (d *Dir) readWAL() error {
 		return fmt.Errorf("invalid WAL metadata: %w", err)
 	}
 	d.Self.ID, d.clusterID = walMetadata.GetNodeID(), walMetadata.GetClusterID()
-	if i := slices.IndexFunc(d.members, func(m statemachine.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
+	if i := slices.IndexFunc(d.members, func(m logentry.MemberInfo) bool { return m.ID == d.Self.ID }); i >= 0 {
 		d.Self = d.members[i]
 	}
 	if d.End.Index < d.Stored {
@@ -181,7 +182,7 @@ func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statem
 	return m, nil
 }
 
-// State builds a state from the database and the WAL. change is passed to backup.File.Import, and
+// State builds a state from the database and the WAL. change is passed to etcddb.File.Import, and
 // must set the new cluster's members. tokenKey creates the token signing key if the WAL enables
 // authentication.
 //
@@ -211,7 +212,7 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 		return nil, err
 	}
 	// Remove all traces of the replay.
-	m.Refound(members, confState)
+	m.RecoverAsNew(members, confState)
 	m.Rebase(index, term)
 	m.Publish()
 	return m, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // replayer applies etcd's WAL entries to a state. Requests mean the same in etcd and detcd, except
@@ -19,20 +20,20 @@ import (
 type replayer struct {
 	machine  *statemachine.Machine
 	tokenKey func(*statemachine.View) string
-	origin   statemachine.Origin
+	origin   logentry.Origin
 }
 
 // newReplayer upgrades m to the lowest format version in which every request has an effect. It goes
-// no further, so that earlier builds import the same state, and because format.Findings expects
+// no further, so that earlier builds import the same state, and because format.ReadSets expects
 // entries to carry their proposer's read set, which etcd's lack. proposer is any member.
 func newReplayer(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *replayer {
-	re := &replayer{machine: m, tokenKey: tokenKey, origin: statemachine.Origin{Proposer: proposer, Incarnation: 1}}
-	re.propose(&statemachine.Envelope{Raise: format.Authors})
+	re := &replayer{machine: m, tokenKey: tokenKey, origin: logentry.Origin{Proposer: proposer, Incarnation: 1}}
+	re.propose(&logentry.Proposal{Raise: format.Authors})
 	return re
 }
 
-// propose applies an envelope as the next entry.
-func (re *replayer) propose(e *statemachine.Envelope) {
+// propose applies a proposal as the next entry.
+func (re *replayer) propose(e *logentry.Proposal) {
 	index, term := re.machine.Applied()
 	re.origin.Sequence++
 	e.Origin = re.origin
@@ -80,14 +81,14 @@ func (re *replayer) apply(e *raftpb.Entry) error {
 	if !ok {
 		return nil
 	}
-	re.propose(statemachine.NewBatch(statemachine.Origin{}, []*pb.InternalRaftRequest{r}))
+	re.propose(logentry.NewBatch(logentry.Origin{}, []*pb.InternalRaftRequest{r}))
 	return nil
 }
 
 // dependsOnVersion reports whether only later etcd versions reject a transaction. Earlier ones
 // check neither permissions nor the NOSPACE alarm in nested transactions, and authorize a put by
 // its key alone. A directory does not record the patch release that wrote it.
-func dependsOnVersion(v *statemachine.View, caller statemachine.Caller, r *pb.TxnRequest) bool {
+func dependsOnVersion(v *statemachine.View, caller logentry.Caller, r *pb.TxnRequest) bool {
 	alwaysChecked := &pb.TxnRequest{Compare: r.Compare} // the part that all versions check
 	hasPut := false
 	for _, op := range slices.Concat(r.Success, r.Failure) {
@@ -106,21 +107,21 @@ func dependsOnVersion(v *statemachine.View, caller statemachine.Caller, r *pb.Tx
 	if v.Access(caller).Txn(alwaysChecked) != nil || noSpace && hasPut {
 		return false // all versions reject it
 	}
-	return v.Access(caller).Txn(r) != nil || noSpace && statemachine.TxnHasPut(r)
+	return v.Access(caller).Txn(r) != nil || noSpace && logentry.TxnHasPut(r)
 }
 
 // caller returns a request's caller. It returns false if etcd rejects the request for an old auth
 // revision: key requests fail after any change of users or roles.
-func (re *replayer) caller(r *pb.InternalRaftRequest) (statemachine.Caller, bool) {
+func (re *replayer) caller(r *pb.InternalRaftRequest) (logentry.Caller, bool) {
 	view := re.machine.Publish()
 	authEnabled, revision := view.Auth()
-	caller := statemachine.Caller{User: r.GetHeader().GetUsername(), AuthRevision: math.MaxUint64}
+	caller := logentry.Caller{User: r.GetHeader().GetUsername(), AuthRevision: math.MaxUint64}
 	touchesKeys := r.Put != nil || r.DeleteRange != nil || r.Txn != nil
 	switch {
-	case !authEnabled || !touchesKeys && r.LeaseRevoke == nil && !statemachine.IsAuth(r):
-		return statemachine.Itself, true // etcd checks before it proposes, or not at all
+	case !authEnabled || !touchesKeys && r.LeaseRevoke == nil && !logentry.IsAuth(r):
+		return statemachine.MemberCaller, true // etcd checks before it proposes, or not at all
 	case caller.User == "":
-		return statemachine.Caller{}, true
+		return logentry.Caller{}, true
 	case r.LeaseRevoke != nil && view.Access(caller).Admin() != nil:
 		touchesKeys = len(view.LeaseKeys(r.LeaseRevoke.GetID())) > 0
 	}

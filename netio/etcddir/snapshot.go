@@ -14,6 +14,7 @@ import (
 
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // etcd's packages snap and v2store are not used here: they register process-wide metrics, and this
@@ -73,7 +74,7 @@ func v2Dir(name string, children ...v2Node) v2Node {
 
 // v2Membership encodes a v2 store with one member and no keys. etcd 3.4 and 3.5 read the
 // membership from there, not from the database.
-func v2Membership(self statemachine.MemberInfo) ([]byte, error) {
+func v2Membership(self logentry.MemberInfo) ([]byte, error) {
 	urls, err := json.Marshal(map[string]any{"peerURLs": self.PeerURLs})
 	if err != nil {
 		return nil, err

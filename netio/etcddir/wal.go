@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	detcdwal "github.com/detcd/detcd/node/wal"
+	detcdwal "github.com/detcd/detcd/node/storage/wal"
 )
 
 // etcdWAL is etcd's WAL after one of its snapshots. It follows the rules of etcd's ReadAll, but

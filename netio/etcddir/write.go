@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/backup"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/backup/etcddb"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -30,7 +30,7 @@ const partialDirName = "member.part"
 const writeChunkBytes = 1 << 20
 
 // Write durably creates an etcd data directory. state must be that of a single-member cluster after
-// its first entry: see offline.Holdings.Alone. After an error nothing is left.
+// its first entry: see offline.ReplayedState.Alone. After an error nothing is left.
 //
 // As after `etcdutl snapshot restore`, a Raft snapshot covers that entry. Without it etcd would
 // send new members only its log, and never the database.
@@ -84,7 +84,7 @@ func Write(dataDir string, state *statemachine.View, clusterID, clientTerm uint6
 }
 
 func writeDatabase(path string, state *statemachine.View) error {
-	w, err := backup.NewWriter(state)
+	w, err := etcddb.NewWriter(state)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 // wrappers are the methods and types that only forward a line. They share a logger with
 // direct callers, so a fixed zap.AddCallerSkip cannot skip them.
 var wrappers = []string{
-	"/core.(*Env).Log", "/core.(*raftLogger).", "/transport.(*Transport).log", "/call.(*Gate).warn",
+	"/core.(*Env).Log", "/core.(*raftLogger).", "/transport.(*Transport).log",
+	"/call.(*Admitter).warn",
 }
 
 func isWrapper(function string) bool {

@@ -34,8 +34,8 @@ const maxLines = 200
 //
 // Other fields keep only their key. The zero value is empty. Lines is safe for concurrent use.
 type Lines struct {
-	// Also, unless nil, receives the lines too, at its own level and not redacted.
-	Also zapcore.Core
+	// Unredacted, unless nil, receives the lines too, at its own level and not redacted.
+	Unredacted zapcore.Core
 
 	mu   sync.Mutex
 	ring [maxLines]string
@@ -57,11 +57,11 @@ func (l *Lines) add(line string) {
 	l.next = (l.next + 1) % maxLines
 }
 
-// Keep returns a logger that writes to log, and also records its lines in l.
-func (l *Lines) Keep(log *zap.Logger) *zap.Logger {
+// Wrap returns a logger that writes to log, and also records its lines in l.
+func (l *Lines) Wrap(log *zap.Logger) *zap.Logger {
 	return log.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core {
-		if p, ok := core.(personCore); ok { // ForPerson needs it outermost
-			return personCore{l.tee(p.Core)}
+		if p, ok := core.(terminalCore); ok { // IsTerminalFormat needs it outermost
+			return terminalCore{l.tee(p.Core)}
 		}
 		return l.tee(core)
 	}))
@@ -69,8 +69,8 @@ func (l *Lines) Keep(log *zap.Logger) *zap.Logger {
 
 func (l *Lines) tee(core zapcore.Core) zapcore.Core {
 	both := zapcore.NewTee(core, &linesCore{LevelEnabler: core, lines: l})
-	if l.Also != nil {
-		both = zapcore.NewTee(both, l.Also)
+	if l.Unredacted != nil {
+		both = zapcore.NewTee(both, l.Unredacted)
 	}
 	return requestsCore{both, requestsOf(core)}
 }

@@ -32,7 +32,7 @@ const secret = "SECRET"
 func TestLines_HaveWhatIsKnownToBeHarmless(t *testing.T) {
 	var kept Lines
 	all := lines(t, Config{}, func(l *zap.Logger, _ zap.AtomicLevel) {
-		l = kept.Keep(l).With(zap.String("name", secret))
+		l = kept.Wrap(l).With(zap.String("name", secret))
 		log := NewPort(l)
 		log.Log(port.Debug, "not written")
 		log.Log(port.Info, "numbers", "n", 7, "ok", true, "took", 1500*time.Millisecond, "member", port.MemberID(0x8e9e05c52164694d))
@@ -61,8 +61,8 @@ func TestLines_HaveWhatIsKnownToBeHarmless(t *testing.T) {
 
 func TestLines_AreTheLastOnes(t *testing.T) {
 	var kept Lines
-	lines(t, Config{Format: Person}, func(l *zap.Logger, _ zap.AtomicLevel) {
-		if l = kept.Keep(l); !ForPerson(l) {
+	lines(t, Config{Format: TerminalFormat}, func(l *zap.Logger, _ zap.AtomicLevel) {
+		if l = kept.Wrap(l); !IsTerminalFormat(l) {
 			t.Error("the logger does not know any more whom it writes for")
 		}
 		for i := range maxLines + 7 {
@@ -76,10 +76,10 @@ func TestLines_AreTheLastOnes(t *testing.T) {
 }
 
 func TestLines_AlsoKeepsTheLogLevel(t *testing.T) {
-	for _, format := range []string{Person, "json"} {
+	for _, format := range []string{TerminalFormat, "json"} {
 		also, observed := observer.New(zap.InfoLevel)
 		written := lines(t, Config{Format: format, Level: "error"}, func(l *zap.Logger, _ zap.AtomicLevel) {
-			(&Lines{Also: also}).Keep(l).Info("a line")
+			(&Lines{Unredacted: also}).Wrap(l).Info("a line")
 		})
 		if strings.Contains(fmt.Sprint(written), "a line") || observed.Len() != 1 {
 			t.Errorf("%s: the log has %q, and Also has %d lines", format, written, observed.Len())
@@ -101,7 +101,7 @@ var composed = map[string]string{
 
 	`handover.go: "transferring leadership because " + m.reason`: "fixed texts",
 	// These pass a message on.
-	"transport.go: msg": "fixed texts", "gate.go: msg": "fixed texts", "env.go: msg": "fixed texts",
+	"transport.go: msg": "fixed texts", "admitter.go: msg": "fixed texts", "env.go: msg": "fixed texts",
 	"logging.go: msg": "fixed texts", "valuerepair.go: msg": "fixed texts",
 	"admission.go: message":  "fixed texts",
 	"membership.go: message": "fixed texts",

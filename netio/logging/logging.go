@@ -72,8 +72,8 @@ func New(c Config) (*zap.Logger, zap.AtomicLevel, error) {
 	}
 	sink := zapcore.NewMultiWriteSyncer(sinks...)
 	core := withRequests(zapcore.NewCore(encoder, sink, level), queues)
-	if c.Format == Person {
-		core = personCore{core}
+	if c.Format == TerminalFormat {
+		core = terminalCore{core}
 	}
 	return zap.New(core, zap.AddCaller(), zap.ErrorOutput(sink)), level, nil
 }
@@ -98,8 +98,8 @@ func newEncoder(format string) (zapcore.Encoder, error) {
 		return zapcore.NewJSONEncoder(keys), nil
 	case "console":
 		return zapcore.NewConsoleEncoder(keys), nil
-	case Person:
-		return newPersonEncoder(), nil
+	case TerminalFormat:
+		return newTerminalEncoder(), nil
 	}
 	return nil, fmt.Errorf("unknown log format %q: use json or console", format)
 }

@@ -85,8 +85,8 @@ func TestNew_Console(t *testing.T) {
 }
 
 func TestNew_Person(t *testing.T) {
-	all := lines(t, Config{Format: Person}, func(l *zap.Logger, _ zap.AtomicLevel) {
-		if !ForPerson(l) || !ForPerson(l.With(zap.Int("n", 1))) {
+	all := lines(t, Config{Format: TerminalFormat}, func(l *zap.Logger, _ zap.AtomicLevel) {
+		if !IsTerminalFormat(l) || !IsTerminalFormat(l.With(zap.Int("n", 1))) {
 			t.Error("the logger does not know whom it writes for")
 		}
 		l.With(zap.String("never", "seen")).Debug("too much")
@@ -107,7 +107,7 @@ func TestNew_Person(t *testing.T) {
 // A word of a stranger neither begins a line of its own nor tells the terminal what to do.
 func TestNew_PersonIsShownNoControlCharacters(t *testing.T) {
 	const evil = "a\x1b[2J\"b\"\nc"
-	all := lines(t, Config{Format: Person}, func(l *zap.Logger, _ zap.AtomicLevel) {
+	all := lines(t, Config{Format: TerminalFormat}, func(l *zap.Logger, _ zap.AtomicLevel) {
 		l.Warn(evil, zap.Error(errors.New(evil)), zap.String("name", evil), zap.String("bare", "x\x1b[2J"))
 	})
 	if len(all) != 1 || strings.ContainsRune(all[0], '\x1b') || strings.Count(all[0], `a\x1b[2J"b"\nc`) != 2 {

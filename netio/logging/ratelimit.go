@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxKinds bounds the kinds of lines that a Rarely tracks at a time.
+	// maxKinds bounds the kinds of lines that a RateLimiter tracks at a time.
 	maxKinds = 1024
 	// failurePrefixBytes is how much of an error's text defines its kind. The rest may be
 	// untrusted.
@@ -19,9 +19,9 @@ const (
 	maxInterval = time.Minute
 )
 
-// Rarely is a rate limiter for log lines that remote parties can trigger at will. It is safe for
+// RateLimiter is a rate limiter for log lines that remote parties can trigger at will. It is safe for
 // concurrent use.
-type Rarely struct {
+type RateLimiter struct {
 	interval time.Duration
 
 	mu    sync.Mutex
@@ -36,15 +36,15 @@ type limitState struct {
 	suppressed  int
 }
 
-// NewRarely returns a limiter that allows one line of each kind per interval. While a kind recurs,
+// NewRateLimiter returns a limiter that allows one line of each kind per interval. While a kind recurs,
 // its interval doubles, up to a minute.
-func NewRarely(interval time.Duration) *Rarely {
-	return &Rarely{interval: interval, kinds: map[string]limitState{}}
+func NewRateLimiter(interval time.Duration) *RateLimiter {
+	return &RateLimiter{interval: interval, kinds: map[string]limitState{}}
 }
 
 // AllowFailure is Allow for failed connections. The kind is the error and the remote host,
 // regardless of the port.
-func (r *Rarely) AllowFailure(conn net.Conn, err error) (suppressed int, ok bool) {
+func (r *RateLimiter) AllowFailure(conn net.Conn, err error) (suppressed int, ok bool) {
 	return r.Allow(failureKind(conn.RemoteAddr(), err))
 }
 
@@ -65,14 +65,14 @@ func HostOf(a net.Addr) string {
 	return a.String()
 }
 
-// Clip truncates untrusted text for logging.
-func Clip(text string) string { return text[:min(len(text), clipBytes)] }
+// Truncate truncates untrusted text for logging.
+func Truncate(text string) string { return text[:min(len(text), clipBytes)] }
 
 // Allow reports whether a line of this kind may be logged, and how many were suppressed since the
 // last one.
-func (r *Rarely) Allow(kind string) (suppressed int, ok bool) { return r.allow(kind, time.Now()) }
+func (r *RateLimiter) Allow(kind string) (suppressed int, ok bool) { return r.allow(kind, time.Now()) }
 
-func (r *Rarely) allow(kind string, now time.Time) (suppressed int, ok bool) {
+func (r *RateLimiter) allow(kind string, now time.Time) (suppressed int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k, known := r.kinds[kind]

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-func TestRarely_LetsOneLineOfAKindThroughInAnInterval(t *testing.T) {
-	r := NewRarely(time.Second)
+func TestRateLimiter_LetsOneLineOfAKindThroughInAnInterval(t *testing.T) {
+	r := NewRateLimiter(time.Second)
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
 		kind    string
@@ -35,8 +35,8 @@ func TestRarely_LetsOneLineOfAKindThroughInAnInterval(t *testing.T) {
 }
 
 // A client with an old certificate tries again and again, for days.
-func TestRarely_WhatGoesOnForeverIsToldOnceAMinute(t *testing.T) {
-	r := NewRarely(time.Second)
+func TestRateLimiter_WhatGoesOnForeverIsToldOnceAMinute(t *testing.T) {
+	r := NewRateLimiter(time.Second)
 	now := time.Unix(1000, 0)
 	lines, told := 0, 0
 	for i := range 24 * 3600 * 2 {
@@ -54,8 +54,8 @@ func TestRarely_WhatGoesOnForeverIsToldOnceAMinute(t *testing.T) {
 }
 
 // Strangers can make up as many kinds as they like.
-func TestRarely_BoundsTheKindsThatItKnows(t *testing.T) {
-	r := NewRarely(time.Second)
+func TestRateLimiter_BoundsTheKindsThatItKnows(t *testing.T) {
+	r := NewRateLimiter(time.Second)
 	now := time.Unix(1000, 0)
 	let := 0
 	for i := range 3 * maxKinds {

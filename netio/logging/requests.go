@@ -23,7 +23,7 @@ func RequestsOf(l *zap.Logger) *Requests { return requestsOf(l.Core()) }
 
 func requestsOf(core zapcore.Core) *Requests {
 	switch c := core.(type) {
-	case personCore:
+	case terminalCore:
 		return requestsOf(c.Core)
 	case requestsCore:
 		return c.requests

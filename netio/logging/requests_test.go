@@ -60,7 +60,7 @@ func TestRequests_AFailedWriteIsCounted(t *testing.T) {
 }
 
 func TestRequests_BypassLevelFormatAndReport(t *testing.T) {
-	for _, c := range []Config{{Rotation: "{}"}, {Format: "console"}, {Format: Person}} {
+	for _, c := range []Config{{Rotation: "{}"}, {Format: "console"}, {Format: TerminalFormat}} {
 		c.Outputs = []string{filepath.Join(t.TempDir(), "log")}
 		c.Level = "error"
 		c.Queued = true
@@ -70,7 +70,7 @@ func TestRequests_BypassLevelFormatAndReport(t *testing.T) {
 		}
 		var report Lines
 		long := `{"key":"` + strings.Repeat("k", requestWriteBytes) + "\"}\n"
-		r := RequestsOf(report.Keep(log).With(zap.Int("n", 1)))
+		r := RequestsOf(report.Wrap(log).With(zap.Int("n", 1)))
 		r.Add([]byte(long))
 		r.Add([]byte(requestLine))
 		_ = log.Sync()
@@ -84,7 +84,7 @@ func TestRequests_BypassLevelFormatAndReport(t *testing.T) {
 func TestRequests_ReachAnEmbeddersLogger(t *testing.T) {
 	core, logged := observer.New(zap.InfoLevel)
 	var report Lines
-	r := RequestsOf(report.Keep(zap.New(core)))
+	r := RequestsOf(report.Wrap(zap.New(core)))
 	r.Add([]byte(requestLine))
 	r.Flush()
 	if logged.FilterFieldKey("call").Len() != 1 || len(report.Last()) > 0 {

@@ -13,25 +13,27 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Person is the human-readable format for terminals: time of day, level, message and fields. It
+// TerminalFormat is the human-readable format for terminals: time of day, level, message and fields. It
 // lowers the Raft library's info lines to debug.
-const Person = "person"
+const TerminalFormat = "person"
 
-// ForPerson reports whether a logger uses the terminal format. Callers may then merge several lines
+// IsTerminalFormat reports whether a logger uses the terminal format. Callers may then merge several lines
 // meant for programs into one.
-func ForPerson(l *zap.Logger) bool {
-	_, ok := l.Core().(personCore)
+func IsTerminalFormat(l *zap.Logger) bool {
+	_, ok := l.Core().(terminalCore)
 	return ok
 }
 
-// personCore lowers the Raft library's info lines to debug.
-type personCore struct{ zapcore.Core }
+// terminalCore lowers the Raft library's info lines to debug.
+type terminalCore struct{ zapcore.Core }
 
 // With implements zapcore.Core.
-func (c personCore) With(fields []zapcore.Field) zapcore.Core { return personCore{c.Core.With(fields)} }
+func (c terminalCore) With(fields []zapcore.Field) zapcore.Core {
+	return terminalCore{c.Core.With(fields)}
+}
 
 // Check implements zapcore.Core.
-func (c personCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+func (c terminalCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
 	if c.Enabled(e.Level) {
 		return checked.AddCore(e, c)
 	}
@@ -39,7 +41,7 @@ func (c personCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapco
 }
 
 // Write implements zapcore.Core. The caller is known only here, not in Check.
-func (c personCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
+func (c terminalCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	fromRaft := strings.HasPrefix(e.Caller.Function, "go.etcd.io/raft/") ||
 		strings.Contains(e.Caller.Function, "(*raftLogger)")
 	if e.Level == zapcore.InfoLevel && fromRaft {
@@ -49,27 +51,27 @@ func (c personCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	return nil
 }
 
-// personEncoder writes a line as "15:04:05.000 INFO  message: error (key value, key value)".
-type personEncoder struct {
+// terminalEncoder writes a line as "15:04:05.000 INFO  message: error (key value, key value)".
+type terminalEncoder struct {
 	*zapcore.MapObjectEncoder
 }
 
 var lineBuffers = buffer.NewPool()
 
-func newPersonEncoder() *personEncoder {
-	return &personEncoder{MapObjectEncoder: zapcore.NewMapObjectEncoder()}
+func newTerminalEncoder() *terminalEncoder {
+	return &terminalEncoder{MapObjectEncoder: zapcore.NewMapObjectEncoder()}
 }
 
 // Clone implements zapcore.Encoder.
-func (e *personEncoder) Clone() zapcore.Encoder {
-	c := newPersonEncoder()
+func (e *terminalEncoder) Clone() zapcore.Encoder {
+	c := newTerminalEncoder()
 	maps.Copy(c.Fields, e.Fields)
 	return c
 }
 
 // EncodeEntry implements zapcore.Encoder.
-func (e *personEncoder) EncodeEntry(entry zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
-	merged := e.Clone().(*personEncoder)
+func (e *terminalEncoder) EncodeEntry(entry zapcore.Entry, fields []zapcore.Field) (*buffer.Buffer, error) {
+	merged := e.Clone().(*terminalEncoder)
 	var details []string
 	for _, key := range slices.Sorted(maps.Keys(e.Fields)) {
 		details = append(details, key+" "+formatValue(e.Fields[key]))

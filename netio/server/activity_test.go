@@ -9,8 +9,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -52,7 +52,7 @@ func TestActivity_OfThreeMembers(t *testing.T) {
 	servers := startThree(t)
 	writer, reader := servers[0], servers[1]
 	awaitNewestFormat(t, writer)
-	writer.recorder.Note()
+	writer.recorder.RecordPoint()
 	own, client := inspect(t, writer)
 	for i := range 200 {
 		if _, err := client.Put(bounded(t), fmt.Sprintf("jobs/%d", i), "v"); err != nil {

@@ -12,12 +12,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/bucket"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/node/backup"
 )
 
 // CheckBackups validates c's backup settings as Start does. It does not use the network, and its
 // errors contain no secrets.
-func CheckBackups(c *Config) error {
+func CheckBackups(c *config.Member) error {
 	b, err := openBucket(c, nil)
 	if b == nil {
 		return err
@@ -26,7 +27,7 @@ func CheckBackups(c *Config) error {
 }
 
 // openBucket returns the backup bucket, or nil if backups are disabled.
-func openBucket(c *Config, dir bucket.DirPolicy) (*bucket.Bucket, error) {
+func openBucket(c *config.Member, dir bucket.DirPolicy) (*bucket.Bucket, error) {
 	switch {
 	case c.BackupKeep < 0:
 		return nil, fmt.Errorf("--backup-keep is %v: use a duration such as 168h, or 0 to keep "+
@@ -99,7 +100,7 @@ func (s *Server) warnIfBackupUnconfigured() {
 			return
 		}
 		v := s.driver.View()
-		series = v.Shipping().History
+		series = v.BackupProgress().History
 		v.Release()
 	}
 	s.log.Warn("the cluster has had continuous backups, but this member has no --backup-to, so "+
@@ -118,19 +119,19 @@ func (s *Server) BackupErr() error {
 
 // backupPorts returns nil without a bucket. The lanes belong to the driver, so the member's files
 // stay open while an upload reads them.
-func (s *Server) backupPorts() *node.BackupPorts {
+func (s *Server) backupPorts() *backup.Config {
 	if s.bucket == nil {
 		return nil
 	}
 	host, _ := os.Hostname() // only informational
-	return &node.BackupPorts{
+	return &backup.Config{
 		Bucket: s.bucket, NewHistory: newSeriesID,
-		LogLane:    s.driver.SpareLane(),
-		BaseLane:   s.driver.SpareLane(),
-		ListLane:   s.driver.SpareLane(),
-		Host:       host,
-		Recipients: s.bucket.Recipients(),
-		Stopped:    func() { _ = s.bucket.Close() },
+		LogLane:        s.driver.OptionalLane(),
+		FullBackupLane: s.driver.OptionalLane(),
+		ListLane:       s.driver.OptionalLane(),
+		Host:           host,
+		Recipients:     s.bucket.Recipients(),
+		Stopped:        func() { _ = s.bucket.Close() },
 	}
 }
 
@@ -148,7 +149,7 @@ type backupDirPolicy struct{ *Server }
 func (d backupDirPolicy) MayCreate() bool {
 	v := d.driver.View()
 	defer v.Release()
-	return v.Shipping().Shipped == 0
+	return v.BackupProgress().Uploaded == 0
 }
 
 func (d backupDirPolicy) Created(path string) {

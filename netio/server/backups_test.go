@@ -19,10 +19,11 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/netio/bucket/buckettest"
-	"github.com/detcd/detcd/netio/door/doortest"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -34,7 +35,7 @@ const (
 )
 
 // backingUp is the configuration of a member that has a bucket, and its log.
-func backingUp(t *testing.T, url string) (Config, *observer.ObservedLogs) {
+func backingUp(t *testing.T, url string) (config.Member, *observer.ObservedLogs) {
 	c := loopback(t)
 	core, logs := observer.New(zap.InfoLevel)
 	c.BackupTo, c.Logger = url, zap.New(core)
@@ -60,7 +61,7 @@ func TestBackups_ReachTheBucket(t *testing.T) {
 	dir, ctx := t.TempDir(), bounded(t)
 	c, logs := backingUp(t, "file://"+filepath.ToSlash(dir))
 	s := start(t, c)
-	doortest.Until(t, ctx, "a base is uploaded, and the bucket checked", func() bool {
+	apitest.Until(t, ctx, "a base is uploaded, and the bucket checked", func() bool {
 		return logs.FilterMessage("uploaded a full backup").Len() > 0 &&
 			logs.FilterMessage(bucketWorks).Len() == 1
 	})
@@ -88,11 +89,11 @@ func TestBackups_ReachTheBucket(t *testing.T) {
 
 func TestBackups_WrongFlagsEndTheStart(t *testing.T) {
 	good := "file://" + filepath.ToSlash(t.TempDir())
-	for want, change := range map[string]func(*Config){
-		"s3://":            func(c *Config) { c.BackupTo = "ftp://127.0.0.1/x" },
-		"age1":             func(c *Config) { c.BackupRecipients = []string{bucketSecret} },
-		"--backup-keep":    func(c *Config) { c.BackupKeep = -1 },
-		"need --backup-to": func(c *Config) { c.BackupTo, c.BackupRecipients = "", []string{"k"} },
+	for want, change := range map[string]func(*config.Member){
+		"s3://":            func(c *config.Member) { c.BackupTo = "ftp://127.0.0.1/x" },
+		"age1":             func(c *config.Member) { c.BackupRecipients = []string{bucketSecret} },
+		"--backup-keep":    func(c *config.Member) { c.BackupKeep = -1 },
+		"need --backup-to": func(c *config.Member) { c.BackupTo, c.BackupRecipients = "", []string{"k"} },
 	} {
 		c, _ := backingUp(t, good)
 		change(&c)
@@ -113,7 +114,7 @@ func TestBackups_WrongFlagsEndTheStart(t *testing.T) {
 func TestBackups_ABucketThatRefusesStopsNoWrite(t *testing.T) {
 	c, logs := backingUp(t, mockBucket(t, refuseAll))
 	s, ctx := start(t, c), bounded(t)
-	doortest.Until(t, ctx, "an error is logged", func() bool {
+	apitest.Until(t, ctx, "an error is logged", func() bool {
 		return logs.FilterLevelExact(zap.ErrorLevel).FilterMessageSnippet(bucketFails).Len() == 1
 	})
 	if _, err := dial(t, s).Put(ctx, "k", "v"); err != nil {
@@ -127,7 +128,7 @@ func TestBackups_AFailureIsShown(t *testing.T) {
 	c, logs := backingUp(t, url)
 	s, ctx := start(t, c), bounded(t)
 	own, _ := inspect(t, s)
-	doortest.Until(t, ctx, "the age and the leader's problem are shown", func() bool {
+	apitest.Until(t, ctx, "the age and the leader's problem are shown", func() bool {
 		a, err := own.Activity(ctx, &inspectpb.ActivityRequest{})
 		return err == nil && newestOf(t, a, "unshipped_seconds") > 0 &&
 			strings.Contains(fmt.Sprint(a.GetProblems()), "can't list the backups") &&
@@ -183,7 +184,7 @@ func TestBackups_ADroppedFlagIsReported(t *testing.T) {
 		c.BackupOff = step.off
 		s := start(t, c)
 		own, _ := inspect(t, s)
-		doortest.Until(t, ctx, "the log and the metric show: "+step.name, func() bool {
+		apitest.Until(t, ctx, "the log and the metric show: "+step.name, func() bool {
 			report, _ := own.Report(ctx, &inspectpb.ReportRequest{})
 			sample := fmt.Sprint(`\ndetcd_backup_unconfigured `, step.want)
 			return strings.Contains(report.String(), sample) &&
@@ -208,7 +209,7 @@ func TestClose_GivesUpOnABucketThatHangs(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	s, ctx := start(t, c), bounded(t)
-	doortest.Until(t, ctx, "the check and a lane hang", func() bool { return hanging.Load() >= 2 })
+	apitest.Until(t, ctx, "the check and a lane hang", func() bool { return hanging.Load() >= 2 })
 	if err := s.Close(ctx); err != nil {
 		t.Error(err)
 	}
@@ -234,7 +235,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 	}
 	awaitLog := func(text string) {
 		t.Helper()
-		doortest.Until(t, ctx, text,
+		apitest.Until(t, ctx, text,
 			func() bool { return logs.FilterMessageSnippet(text).Len() > 0 })
 	}
 	writeAndStop := func(s *Server) (backedUp bool) {
@@ -246,7 +247,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 		b, err := openBucket(&c, nil)
 		must(err)
 		defer b.Close()
-		found, err := archive.TakeSurvey(b, history)
+		found, err := archive.Summarize(b, history)
 		must(err)
 		backedUp = found.Tip.Revision == put.Header.Revision
 		if warned := logs.FilterMessageSnippet(tailLost).Len() > 0; warned == backedUp {
@@ -258,7 +259,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 
 	s := start(t, c)
 	awaitLog("created the backup directory")
-	doortest.Until(t, ctx, "an upload is noted", func() bool { return !backupDirPolicy{s}.MayCreate() })
+	apitest.Until(t, ctx, "an upload is noted", func() bool { return !backupDirPolicy{s}.MayCreate() })
 	if !writeAndStop(s) {
 		t.Error("the last write is not backed up")
 	}

@@ -39,7 +39,7 @@ func (s *Server) encodedMemberList() []byte {
 func (s *Server) fetchClusterInfo(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeoutFor(s.config.ElectionTimeout))
 	defer cancel()
-	cluster, memberList, err := transport.Inquire(ctx, url, s.sockets.tls)
+	cluster, memberList, err := transport.FetchMemberList(ctx, url, s.sockets.tls)
 	list := &pb.MemberListResponse{}
 	if err == nil {
 		err = proto.Unmarshal(memberList, list)
@@ -59,16 +59,16 @@ var _ boot.Others = bootPeers{}
 // Prepare implements boot.Others. The peers may require a certificate.
 func (p bootPeers) Prepare() error { return p.selfSign() }
 
-// Inquire implements boot.Others.
-func (p bootPeers) Inquire(url string) (cluster uint64, members []*pb.Member, err error) {
+// FetchMemberList implements boot.Others.
+func (p bootPeers) FetchMemberList(url string) (cluster uint64, members []*pb.Member, err error) {
 	return p.fetchClusterInfo(p.ctx, url)
 }
 
-// AskToBeReplaced implements boot.Others.
-func (p bootPeers) AskToBeReplaced(url string, cluster uint64, old port.MemberID, req boot.Wish) (string, error) {
+// RequestReplacement implements boot.Others.
+func (p bootPeers) RequestReplacement(url string, cluster uint64, old port.MemberID, req boot.ReplacementRequest) (string, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, transport.ReplaceTimeoutFor(p.config.ElectionTimeout))
 	defer cancel()
-	resp, err := transport.AskToBeReplaced(ctx, url, p.sockets.tls, cluster, old, req.Encode())
+	resp, err := transport.RequestReplacement(ctx, url, p.sockets.tls, cluster, old, req.Encode())
 	return string(resp), err
 }
 
@@ -101,7 +101,7 @@ func (s *Server) watchBootstrap(identity boot.Identity) {
 		case <-s.ctx.Done():
 			return
 		}
-		if reason := config.Flags(&s.config).Misled(bootPeers{s, s.ctx, time.Now()}, identity, s.driver.Status().Applied == 0); reason != "" {
+		if reason := config.Flags(&s.config).DiagnoseBootstrap(bootPeers{s, s.ctx, time.Now()}, identity, s.driver.Status().Applied == 0); reason != "" {
 			s.log.Warn("cluster ID mismatch: peers belong to a different cluster than this member", zap.String("reason", reason))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node/boot"
@@ -27,7 +27,7 @@ func teller(t *testing.T, members ...*pb.Member) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := transport.New(transport.Config{Self: 1, Cluster: 7, Listeners: listeners, AboutUs: func() []byte { return about },
+	tr := transport.New(transport.Config{Self: 1, Cluster: 7, Listeners: listeners, MemberListRequest: func() []byte { return about },
 		Deliver: func(port.MemberID, []byte) {}, Logger: logging.NewPort(zap.NewNop())})
 	t.Cleanup(func() { _ = tr.Close(context.Background()) })
 	return "http://" + listeners[0].Addr().String()
@@ -40,7 +40,7 @@ func TestAskAround_TheFormerMemberAtAnAddressIsNotTheNewOne(t *testing.T) {
 	lags := teller(t, first, &pb.Member{ID: 2, Name: "former", PeerURLs: own})
 	knows := teller(t, first, &pb.Member{ID: 3, PeerURLs: own})
 	s := &Server{log: zap.NewNop(), sockets: &peerSockets{}}
-	begins := &boot.Start{Flags: boot.Flags{Name: "new"}, Others: bootPeers{s, t.Context(), time.Now()}}
+	begins := &boot.Start{Flags: boot.Flags{Name: "new"}, Peers: bootPeers{s, t.Context(), time.Now()}}
 	byName := map[string][]string{"first": first.PeerURLs, "new": own}
 	for _, c := range []struct {
 		urls []string
@@ -51,7 +51,7 @@ func TestAskAround_TheFormerMemberAtAnAddressIsNotTheNewOne(t *testing.T) {
 		{[]string{knows, lags}, 3, false},
 		{[]string{lags}, 2, true}, // it is asked again, for a while
 	} {
-		who, err := begins.AskAround(c.urls, byName, []string{"first", "new"})
+		who, err := begins.QueryPeers(c.urls, byName, []string{"first", "new"})
 		if err != nil || who.Self != c.self || who.Used != c.used || who.Cluster != 7 {
 			t.Errorf("%v: got %+v, error %v", c.urls, who, err)
 		}

@@ -17,13 +17,14 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // Refusals name commands of detcdctl that bring a member back. Here each is given in the very state
 // in which it is named, as the same call of the API.
 func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
-	servers := startThree(t, func(c *Config) { c.StrictReconfig = false })
+	servers := startThree(t, func(c *config.Member) { c.StrictReconfig = false })
 	client, s, c := dial(t, servers[0]), servers[2], servers[2].config
 	empty := func() {
 		t.Helper()
@@ -113,9 +114,9 @@ func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
 	}
 }
 
-// A member has founded its cluster alone, and others have joined. Its flags still name nobody else.
-// So the refusal also says whom to ask for the data.
-func TestRefusals_AFounderIsToldWhomToAsk(t *testing.T) {
+// A member has bootstrapped its cluster alone, and others have joined. Its flags still name nobody
+// else. So the refusal also says whom to ask for the data.
+func TestRefusals_AInitialMemberIsToldWhomToAsk(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	c := loopback(t)
 	c.Name, c.StrictReconfig = "first", false

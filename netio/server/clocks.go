@@ -60,7 +60,7 @@ func (s *Server) probeTime(url string) (_ time.Time, ok bool) {
 	if err != nil {
 		return time.Time{}, false
 	}
-	response, err := s.peers.AskForPage(url, request)
+	response, err := s.peers.PeerRoundTrip(url, request)
 	if err != nil {
 		return time.Time{}, false
 	}

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/transport"
 )
 
@@ -24,7 +25,7 @@ func TestClocks_LatencyIsNoDrift(t *testing.T) {
 
 func TestClocks_WarnsOnlyAboutAPeerThatDiffers(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
-	s := startThree(t, func(c *Config) { c.Logger = zap.New(core) })[0]
+	s := startThree(t, func(c *config.Member) { c.Logger = zap.New(core) })[0]
 	warnings := func() []observer.LoggedEntry { return logs.FilterFieldKey("clock-drift").All() }
 	await(t, "time of a real peer", func() bool {
 		_, ok := s.probeTime(s.peers.Peers()[0].URLs[0])

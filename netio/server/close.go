@@ -7,7 +7,7 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 )
 
 // Close transfers leadership, refuses new connections, lets the calls in flight finish, and stops
@@ -63,7 +63,9 @@ func (s *Server) close(ctx context.Context) error {
 }
 
 // memberStopTimeout is the part of a stop after the drain: the WAL's close, and the last upload.
-func memberStopTimeout(c *Config) time.Duration { return config.StopTimeout(c) - node.DrainTimeout }
+func memberStopTimeout(c *config.Member) time.Duration {
+	return config.StopTimeout(c) - node.DrainTimeout
+}
 
 // drain moves leadership and clients away while Raft still runs. A member that stopped first could
 // not tell its clients whether the writes that it has forwarded are applied.

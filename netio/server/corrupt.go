@@ -5,16 +5,18 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/node/storage/values"
 )
 
-// Quarantine isolates a member that has failed with node.ErrDiffers, instead of Close. Peers see a
+// Quarantine isolates a member that has failed with integrity.ErrDiffers, instead of Close. Peers see a
 // crash. Clients are disconnected, and new ones are redirected to other members. Only Status,
 // HashKV, health checks and metrics are still served.
 func (s *Server) Quarantine() {
 	_ = s.peers.Close(cancelledContext()) // messages in flight are useless
-	s.apiServer.Unready()
+	s.apiServer.SetNotServing()
 	s.descriptors.Clients.CloseAll()
 }
 
@@ -24,30 +26,30 @@ func (s *Server) fail(err error) { s.driver.Fail(s.handleFailure(err)) }
 // handleFailure records a fatal error for the next start, and returns it with advice for the
 // operator.
 func (s *Server) handleFailure(err error) error {
-	if !errors.Is(err, node.ErrDiffers) {
+	if !errors.Is(err, integrity.ErrDiffers) {
 		s.recordFailure(err)
-		return s.startup.Ended(err)
+		return s.startup.ExplainHalt(err)
 	}
 	s.metadataMu.Lock()
 	defer s.metadataMu.Unlock()
-	recordErr := s.dir.Astray() // the path may lead to another member's directory
+	recordErr := s.dir.FilesMissing() // the path may lead to another member's directory
 	if recordErr == nil {
-		recordErr = s.startup.NoteCorrupt(s.self, err)
+		recordErr = s.startup.WriteCorruptMarker(s.self, err)
 	}
 	if recordErr != nil {
 		s.log.Warn("failed to record that this member is corrupt; the next start will not detect it", zap.Error(recordErr))
 	}
-	return s.startup.WaysOn(err)
+	return s.startup.WithAdvice(err)
 }
 
 // recordFailure keeps a member whose disk is stale from starting again. Only these errors come from
 // peers; after others the disk may hang.
 func (s *Server) recordFailure(failure error) {
-	if !errors.Is(failure, node.ErrStaleData) && !errors.Is(failure, node.ErrBootstrapped) &&
-		!errors.Is(failure, node.ErrRemoved) {
+	if !errors.Is(failure, core.ErrStaleData) && !errors.Is(failure, membership.ErrBootstrapped) &&
+		!errors.Is(failure, membership.ErrRemoved) {
 		return
 	}
-	err := s.dir.Astray() // the path may lead to another directory by now
+	err := s.dir.FilesMissing() // the path may lead to another directory by now
 	if err == nil {
 		err = s.startup.RecordFailure(failure)
 	}
@@ -59,15 +61,15 @@ func (s *Server) recordFailure(failure error) {
 
 // failureObserver handles the member's failures and corrupt files.
 type failureObserver struct {
-	node.Ignore
+	core.NopObserver
 	s             *Server
 	repairCommand string // empty if there is none
 }
 
-// Failed implements node.Observer.
+// Failed implements core.Observer.
 func (o failureObserver) Failed(err error) { o.s.fail(err) }
 
-// Damaged implements node.Observer.
+// Damaged implements core.Observer.
 func (o failureObserver) Damaged(file string, _ int64, repaired bool) {
 	// A damaged value file never prevents a start.
 	if !repaired && o.repairCommand != "" && !values.IsFile(file) {

@@ -16,10 +16,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/wire"
 )
 
 // What a member writes down as it ends is what its next start finds, and nobody else's.
@@ -29,26 +31,26 @@ func TestCorrupt_TheNextStartKnows(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Close()
-	begins := &boot.Start{Flags: boot.Flags{RepairCommand: "detcd --repair-from-peers"}, Machine: disk.System, Dir: dir.Dir}
+	begins := &boot.Start{Flags: boot.Flags{RepairCommand: "detcd --repair-from-peers"}, FileSystem: disk.System, Dir: dir.Dir}
 	s := &Server{self: 7, dir: dir, log: zap.NewNop(), startup: begins}
-	if err := begins.FoundCorrupt(7); err != nil {
+	if err := begins.CheckCorruptMarker(7); err != nil {
 		t.Fatalf("before anything has happened: %v", err)
 	}
 	other := errors.New("the disk failed")
-	if got := s.handleFailure(other); got != other || begins.FoundCorrupt(7) != nil {
+	if got := s.handleFailure(other); got != other || begins.CheckCorruptMarker(7) != nil {
 		t.Errorf("another failure becomes %v", got)
 	}
-	said := s.handleFailure(fmt.Errorf("%w: at entry 5 it differs", node.ErrDiffers))
-	if !errors.Is(said, node.ErrDiffers) || !strings.Contains(said.Error(), "`detcd --repair-from-peers`") {
+	said := s.handleFailure(fmt.Errorf("%w: at entry 5 it differs", integrity.ErrDiffers))
+	if !errors.Is(said, integrity.ErrDiffers) || !strings.Contains(said.Error(), "`detcd --repair-from-peers`") {
 		t.Errorf("the operator is told: %v", said)
 	}
-	if err := begins.FoundCorrupt(7); !errors.Is(err, node.ErrDiffers) || !strings.Contains(err.Error(), "at entry 5 it differs") || !boot.Repairable(disk.System, err) {
+	if err := begins.CheckCorruptMarker(7); !errors.Is(err, integrity.ErrDiffers) || !strings.Contains(err.Error(), "at entry 5 it differs") || !boot.Repairable(disk.System, err) {
 		t.Errorf("the next start finds: %v", err)
 	}
-	if err := begins.FoundCorrupt(8); err != nil {
+	if err := begins.CheckCorruptMarker(8); err != nil {
 		t.Errorf("the member that has taken its place finds: %v", err)
 	}
-	if err := begins.FoundCorrupt(7); err != nil {
+	if err := begins.CheckCorruptMarker(7); err != nil {
 		t.Errorf("the file is still there: %v", err)
 	}
 }
@@ -83,7 +85,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 	s.driver.Receive(servers[1].self, wrongHash(s.driver.Status()))
 	select {
 	case err := <-s.Failed():
-		if !errors.Is(err, node.ErrDiffers) {
+		if !errors.Is(err, integrity.ErrDiffers) {
 			t.Fatal(err)
 		}
 	case <-time.After(suite.Timeout()):
@@ -122,10 +124,10 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 }
 
 // wrongHash is the message that ends a member whose state hash at its last entry is another one:
-// see kind.go and seal.go in node/internal/wire.
+// see kind.go and seal.go in node/wire.
 func wrongHash(of node.Status) []byte {
 	var kind byte
-	for node.MessageKind([]byte{kind}) != "hash" {
+	for wire.MessageKind([]byte{kind}) != "hash" {
 		kind++
 	}
 	const hashRight, sealedFlag, sealTag = 3, 0x80, 15<<3 | 1

@@ -15,7 +15,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 const (
@@ -42,7 +42,7 @@ func (s *Server) checkHashes() bool {
 	}
 	v := s.driver.View()
 	defer v.Release()
-	peers := slices.DeleteFunc(slices.Clone(v.Members()), func(m statemachine.MemberInfo) bool {
+	peers := slices.DeleteFunc(slices.Clone(v.Members()), func(m logentry.MemberInfo) bool {
 		return m.ID == uint64(s.self) || len(m.ClientURLs) == 0
 	})
 	if len(peers) == 0 {
@@ -103,7 +103,7 @@ type peerHash struct {
 
 // fetchPeerHashes fetches the members' hashes concurrently, and returns them in the same order.
 // Like etcd, it uses peer URLs: a member has no auth token for a client URL.
-func (s *Server) fetchPeerHashes(members []statemachine.MemberInfo, rev int64) []peerHash {
+func (s *Server) fetchPeerHashes(members []logentry.MemberInfo, rev int64) []peerHash {
 	ctx, cancel := context.WithTimeout(s.ctx, peerHashTimeout)
 	defer cancel()
 	hashes := make([]peerHash, len(members))
@@ -119,7 +119,7 @@ func (s *Server) fetchPeerHashes(members []statemachine.MemberInfo, rev int64) [
 var errPeerNotReady = errors.New("the peer is not ready")
 
 // fetchPeerHash tries each of a member's peer URLs, and retries while it is not ready.
-func (s *Server) fetchPeerHash(ctx context.Context, m *statemachine.MemberInfo, rev int64) peerHash {
+func (s *Server) fetchPeerHash(ctx context.Context, m *logentry.MemberInfo, rev int64) peerHash {
 	for {
 		fetchErr := errors.New("no peer URL responded")
 		for _, url := range m.PeerURLs {
@@ -147,7 +147,7 @@ func (s *Server) requestHashKV(ctx context.Context, url string, member uint64, r
 	if err != nil {
 		return nil, err
 	}
-	httpResp, err := s.peers.AskForPage(url, r)
+	httpResp, err := s.peers.PeerRoundTrip(url, r)
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // standBefore returns a peer URL at which a member's hash is told after change has had it. change
@@ -27,10 +27,10 @@ func standBefore(t *testing.T, s *Server, change func(*pb.HashKVResponse) int) s
 	t.Helper()
 	pages := &peerHandler{driver: s.driver, memberList: s.encodedMemberList}
 	front := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		truth, resp := httptest.NewRecorder(), &pb.HashKVResponse{}
-		pages.ServeHTTP(truth, r)
-		if r.URL.Path != hashPath || json.Unmarshal(truth.Body.Bytes(), resp) != nil {
-			w.WriteHeader(truth.Code)
+		honest, resp := httptest.NewRecorder(), &pb.HashKVResponse{}
+		pages.ServeHTTP(honest, r)
+		if r.URL.Path != hashPath || json.Unmarshal(honest.Body.Bytes(), resp) != nil {
+			w.WriteHeader(honest.Code)
 			return
 		}
 		w.WriteHeader(change(resp))

@@ -6,7 +6,7 @@ import (
 
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 )
 
 // debugVars returns etcd's variables of /debug/vars, as JSON. They are not in package expvar, as a

@@ -6,13 +6,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // The transaction is as deep as protobuf reads it from a client. In the log it is one level deeper.
 func TestServer_OutlivesTheDeepestTransaction(t *testing.T) {
 	txn := &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k")}}}
-	for range statemachine.MaxTxnDepth {
+	for range logentry.MaxTxnDepth {
 		inner := &pb.RequestOp_RequestTxn{RequestTxn: txn}
 		txn = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: inner}}}
 	}
@@ -23,11 +23,11 @@ func TestServer_OutlivesTheDeepestTransaction(t *testing.T) {
 	c.MaxTxnOps = 10000
 	s := start(t, c)
 	_, err := pb.NewKVClient(dial(t, s).ActiveConnection()).Txn(bounded(t), txn)
-	if !errors.Is(err, statemachine.ErrTxnTooDeep) {
+	if !errors.Is(err, logentry.ErrTxnTooDeep) {
 		t.Errorf("a client is told: %v", err)
 	}
 
-	// The gate of an older build lets it into the log.
+	// The admitter of an older build lets it into the log.
 	if _, err := s.driver.Propose(bounded(t), &pb.InternalRaftRequest{Txn: txn}); err != nil {
 		t.Fatal(err)
 	}

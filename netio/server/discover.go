@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // discoveredName is the file in the data directory that caches the discovered members, in the
@@ -20,10 +20,10 @@ const discoveredName = "DISCOVERED"
 // discover sets InitialCluster from discovery, if that is configured.
 func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 	c := &s.config
-	if !c.Discovery.Wanted() {
+	if !c.Discovery.Enabled() {
 		return nil
 	}
-	if c.Discovery.Registers() {
+	if c.Discovery.UsesRegistry() {
 		if c.JoinExisting && !hasIdentity {
 			return errors.New("--discovery-endpoints cannot be used with " +
 				"--initial-cluster-state=existing: discovery only bootstraps new clusters; list " +
@@ -58,9 +58,9 @@ func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 
 func (s *Server) lookupMembers(ctx context.Context) (string, error) {
 	c := &s.config
-	if !c.Discovery.Registers() {
+	if !c.Discovery.UsesRegistry() {
 		return c.Discovery.BySRV(c.Name, c.AdvertisePeerURLs, s.log)
 	}
 	advertised := config.Texts(c.AdvertisePeerURLs)
-	return c.Discovery.Register(ctx, uint64(node.MemberIDFor(advertised, c.InitialClusterToken)), c.Name, advertised, s.log)
+	return c.Discovery.Register(ctx, uint64(core.MemberIDFor(advertised, c.InitialClusterToken)), c.Name, advertised, s.log)
 }

@@ -12,15 +12,16 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3discovery"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	netioconfig "github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/discovery"
 	"github.com/detcd/detcd/netio/discovery/dnstest"
 )
 
 // discovered starts three members at once that were not told of each other, and waits until they serve.
-func discovered(t *testing.T, peers []url.URL, configure func(*Config)) (configs []Config, servers []*Server) {
+func discovered(t *testing.T, peers []url.URL, configure func(*netioconfig.Member)) (configs []netioconfig.Member, servers []*Server) {
 	t.Helper()
-	configs, servers = make([]Config, 3), make([]*Server, 3)
+	configs, servers = make([]netioconfig.Member, 3), make([]*Server, 3)
 	failed := make(chan error, 3)
 	for i := range 3 {
 		c := loopback(t)
@@ -77,7 +78,7 @@ func TestDiscovery_ByDNS(t *testing.T) {
 		records = append(records, fmt.Sprintf("_etcd-server._tcp.cluster.test. IN SRV 0 0 %s member.cluster.test.", p.Port()))
 	}
 	change := dnstest.Serve(t, records...)
-	configs, servers := discovered(t, peers, func(c *Config) { c.Discovery.Domain = "cluster.test" })
+	configs, servers := discovered(t, peers, func(c *netioconfig.Member) { c.Discovery.Domain = "cluster.test" })
 	expectOneCluster(t, servers)
 
 	// Who is a member is known now, and the SRV records are of no interest any more.
@@ -107,7 +108,7 @@ func TestDiscovery_ByRegistry(t *testing.T) {
 	if _, err := client.Put(bounded(t), "/_etcd/registry/tkn/_config/size", "3"); err != nil {
 		t.Fatal(err)
 	}
-	_, servers := discovered(t, []url.URL{reserve(t), reserve(t), reserve(t)}, func(c *Config) { c.Discovery = config("tkn") })
+	_, servers := discovered(t, []url.URL{reserve(t), reserve(t), reserve(t)}, func(c *netioconfig.Member) { c.Discovery = config("tkn") })
 	expectOneCluster(t, servers)
 	entered, err := client.Get(bounded(t), "/_etcd/registry/tkn/members/", clientv3.WithPrefix())
 	if err != nil || len(entered.Kvs) != 3 {

@@ -5,8 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // farAway returns a URL that leads to another one. Each connection takes a while to get there.
@@ -23,7 +24,7 @@ func TestPeers_FarApartConnectWithALongElectionTimeout(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	const takes = 2200 * time.Millisecond // more than members wait by default
-	member := func(name string) (Config, string) {
+	member := func(name string) (config.Member, string) {
 		c := loopback(t)
 		c.Name, c.HeartbeatInterval, c.ElectionTimeout = name, 50*time.Millisecond, 30*time.Second
 		c.ListenPeerURLs = []url.URL{reserve(t)}

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/netio/disk"
 )
 
-// fileStatus tracks whether the member's files are out of place (disk.Dir.Astray), as after a
+// fileStatus tracks whether the member's files are out of place (disk.Dir.FilesMissing), as after a
 // deletion or an unmount. No write completes in that state, so client writes are rejected at once,
 // with the reason.
 type fileStatus struct {
@@ -29,7 +29,7 @@ const fileCheckInterval = 2 * time.Second
 func (s *Server) checkFiles() {
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
-	err := s.dir.Astray()
+	err := s.dir.FilesMissing()
 	if s.ctx.Err() == nil {
 		s.files.update(s.log, err)
 	}
@@ -37,7 +37,7 @@ func (s *Server) checkFiles() {
 
 // handleFileWait is called when a file operation waits for its directory or a descriptor.
 func (s *Server) handleFileWait(path string, err error) {
-	if !errors.Is(err, disk.ErrAstray) {
+	if !errors.Is(err, disk.ErrFilesMissing) {
 		s.descriptors.FileWaits(path, err)
 		return
 	}

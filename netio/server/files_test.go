@@ -18,9 +18,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/values"
 )
 
 // page returns the status and the text of a page.
@@ -172,7 +172,7 @@ func TestFiles_OfOneMemberOfThree(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitUnwritable(t, servers[0], true)
-	if err := servers[0].files.writeError(); !errors.Is(err, disk.ErrAstray) {
+	if err := servers[0].files.writeError(); !errors.Is(err, disk.ErrFilesMissing) {
 		t.Errorf("the member says %v", err)
 	}
 	client := dial(t, servers[0])

@@ -7,18 +7,20 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/logging"
-	"github.com/detcd/detcd/netio/source"
+	"github.com/detcd/detcd/netio/shadowsource"
 	"github.com/detcd/detcd/netio/tls"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/shadow"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // CheckFollow validates c's shadow settings as Start does. It does not use the network, and its
 // errors contain no secrets.
-func CheckFollow(c *Config) error {
+func CheckFollow(c *config.Member) error {
 	s, err := openSource(c, zap.NewNop(), nil)
 	if s != nil {
 		s.Close()
@@ -27,7 +29,7 @@ func CheckFollow(c *Config) error {
 }
 
 // openSource returns the client of the source cluster, or nil if this cluster is not a shadow.
-func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Source, error) {
+func openSource(c *config.Member, log *zap.Logger, runInTurn func(func())) (*shadowsource.Source, error) {
 	credentials := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
 	case len(c.Follow) == 0 && credentials != "":
@@ -43,7 +45,7 @@ func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Sou
 	case (c.FollowUser == "") != (c.FollowPasswordFile == ""):
 		return nil, errors.New("give both --follow-user NAME and --follow-password-file FILE, or neither")
 	}
-	s, err := source.Open(source.Config{
+	s, err := shadowsource.Open(shadowsource.Config{
 		Endpoints: c.Follow, User: c.FollowUser, PasswordFile: c.FollowPasswordFile,
 		TLS:     tls.Config{TrustedCAFile: c.FollowCACert, CertFile: c.FollowCert, KeyFile: c.FollowKey},
 		Scratch: func() (port.File, error) { return disk.Scratch(c.DataDir) },
@@ -56,7 +58,7 @@ func openSource(c *Config, log *zap.Logger, runInTurn func(func())) (*source.Sou
 }
 
 // followPorts returns nil without a source.
-func (s *Server) followPorts() *node.FollowPorts {
+func (s *Server) followPorts() *shadow.Config {
 	if s.source == nil {
 		return nil
 	}
@@ -65,12 +67,12 @@ func (s *Server) followPorts() *node.FollowPorts {
 			"Unless the source has authentication enabled, any client can read all keys here: use " +
 			"https client URLs with --client-cert-auth and --trusted-ca-file")
 	}
-	s.sourceLane = s.driver.SpareLane()
-	return &node.FollowPorts{Source: s.source, Endpoints: s.config.Follow, Lane: s.driver.SpareLane()}
+	s.sourceLane = s.driver.OptionalLane()
+	return &shadow.Config{Source: s.source, Endpoints: s.config.Follow, Lane: s.driver.OptionalLane()}
 }
 
 // requiresCertificates reports whether every client URL requires a client certificate.
-func requiresCertificates(c *Config) bool {
+func requiresCertificates(c *config.Member) bool {
 	for _, u := range slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs) {
 		if u.Scheme != "https" && u.Scheme != "unixs" {
 			return false
@@ -85,7 +87,7 @@ func (s *Server) runInTurn(callback func()) { s.sourceLane.Run(func() {}, callba
 // closeSourceOnPromotion closes the source connections once the cluster is promoted. Otherwise it
 // would keep redialling ports that may be this cluster's own by now.
 func (s *Server) closeSourceOnPromotion() {
-	promoted := func(v *statemachine.View) bool { return v.Following().Phase == statemachine.Promoted }
+	promoted := func(v *statemachine.View) bool { return v.Following().Phase == logentry.Promoted }
 	if s.source != nil && s.await(promoted) {
 		s.source.Close()
 		s.log.Warn("ignoring --follow: this cluster is promoted, and no longer replicates the " +

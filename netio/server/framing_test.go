@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/rpcclient"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/sim/client/rpcclient"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // framingClient sends calls in every legal form, and splits its writes anywhere.
@@ -29,7 +29,7 @@ type framingClient struct {
 func (c *framingClient) invoke(path string, request, response proto.Message, want codes.Code) error {
 	message, err := proto.Marshal(request)
 	c.Call(path, c.header, message)
-	var answers []rpcclient.Answer
+	var answers []rpcclient.Response
 	for err == nil && len(answers) == 0 {
 		answers, err = c.exchange()
 	}
@@ -42,7 +42,7 @@ func (c *framingClient) invoke(path string, request, response proto.Message, wan
 	return proto.Unmarshal(answers[0].Message, response)
 }
 
-func (c *framingClient) exchange() ([]rpcclient.Answer, error) {
+func (c *framingClient) exchange() ([]rpcclient.Response, error) {
 	for out := c.Output(); len(out) > 0; {
 		n, err := c.socket.Write(out[:min(len(out), 1+c.rng.Intn(2*len(out)))])
 		if err != nil {

@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/netio/config"
 )
 
-// What can be refused without the data directory is refused before there is one: whoever mends the flags starts afresh.
+// What can be refused without the data directory is refused before there is one: whoever corrects
+// the flags starts afresh.
 func TestStart_RefusedBeforeItBegan_LeavesNoDataDirectory(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -27,19 +29,22 @@ func TestStart_RefusedBeforeItBegan_LeavesNoDataDirectory(t *testing.T) {
 	}
 	defer busySocket.Close()
 	secure := []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}
-	for name, change := range map[string]func(c *Config){
-		"the port for clients is in use":   func(c *Config) { c.ListenClientURLs = inUse },
-		"the port for metrics is in use":   func(c *Config) { c.ListenMetricsURLs = inUse },
-		"the port for members is in use":   func(c *Config) { c.ListenPeerURLs = inUse },
-		"the socket for members is in use": func(c *Config) { c.ListenPeerURLs = []url.URL{{Scheme: "unix", Path: socket}} },
-		"no certificate for clients":       func(c *Config) { c.ListenClientURLs = secure },
-		"no certificate for members":       func(c *Config) { c.ListenPeerURLs = secure },
-		"a certificate for clients is missing": func(c *Config) {
+	for name, change := range map[string]func(c *config.Member){
+		"the port for clients is in use":   func(c *config.Member) { c.ListenClientURLs = inUse },
+		"the port for metrics is in use":   func(c *config.Member) { c.ListenMetricsURLs = inUse },
+		"the port for members is in use":   func(c *config.Member) { c.ListenPeerURLs = inUse },
+		"the socket for members is in use": func(c *config.Member) { c.ListenPeerURLs = []url.URL{{Scheme: "unix", Path: socket}} },
+		"no certificate for clients":       func(c *config.Member) { c.ListenClientURLs = secure },
+		"no certificate for members":       func(c *config.Member) { c.ListenPeerURLs = secure },
+		"a certificate for clients is missing": func(c *config.Member) {
 			c.ListenClientURLs = secure
 			c.ClientTLS.CertFile, c.ClientTLS.KeyFile = "no.pem", "no.key"
 		},
-		"a certificate for members is missing": func(c *Config) { c.ListenPeerURLs = secure; c.PeerTLS.CertFile, c.PeerTLS.KeyFile = "no.pem", "no.key" },
-		"a port is in use, with certificates to be made": func(c *Config) {
+		"a certificate for members is missing": func(c *config.Member) {
+			c.ListenPeerURLs = secure
+			c.PeerTLS.CertFile, c.PeerTLS.KeyFile = "no.pem", "no.key"
+		},
+		"a port is in use, with certificates to be made": func(c *config.Member) {
 			c.ListenClientURLs, c.ClientTLS.Auto, c.PeerTLS.Auto = secure, true, true
 			c.ListenPeerURLs = inUse
 		},

@@ -6,14 +6,15 @@ import (
 	"net"
 	"net/url"
 
-	"github.com/detcd/detcd/netio/door"
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/apiserver"
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/listen"
 )
 
 // listener is a client socket and the traffic that it serves.
 type listener struct {
 	net.Listener
-	traffic   door.Traffic
+	traffic   apiserver.Traffic
 	secure    bool // serves TLS
 	plain     bool
 	accepting bool // the API server owns it, and will close it
@@ -36,7 +37,7 @@ func (l *listener) inProcess() bool { return listen.InProcess(l.Addr()) }
 
 // openListeners opens a socket for each configured address, without accepting connections yet. http
 // and https URLs with the same address share a socket.
-func openListeners(c *Config) (_ []listener, err error) {
+func openListeners(c *config.Member) (_ []listener, err error) {
 	var listeners []listener
 	defer func() {
 		if err != nil {
@@ -46,7 +47,7 @@ func openListeners(c *Config) (_ []listener, err error) {
 		}
 	}()
 	indexByAddr := map[string]int{}
-	open := func(urls []url.URL, t door.Traffic) error {
+	open := func(urls []url.URL, t apiserver.Traffic) error {
 		for _, u := range urls {
 			key := fmt.Sprint(t, listen.Address(u))
 			i, ok := indexByAddr[key]
@@ -59,12 +60,12 @@ func openListeners(c *Config) (_ []listener, err error) {
 				indexByAddr[key] = i
 				listeners = append(listeners, listener{Listener: l, traffic: t})
 			}
-			if !listen.Secure(u) {
+			if !listen.RequiresTLS(u) {
 				listeners[i].plain = true
 				continue
 			}
 			certMissing := !c.ClientTLS.CanListen()
-			if certMissing && t == door.Metrics {
+			if certMissing && t == apiserver.Metrics {
 				return errors.New("client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url")
 			}
 			if certMissing {
@@ -74,21 +75,21 @@ func openListeners(c *Config) (_ []listener, err error) {
 		}
 		return nil
 	}
-	clientTraffic := door.All
+	clientTraffic := apiserver.All
 	if len(c.ListenClientHTTPURLs) > 0 {
-		clientTraffic = door.GRPC
+		clientTraffic = apiserver.GRPC
 	}
 	if err := open(c.ListenClientURLs, clientTraffic); err != nil {
 		return nil, err
 	}
-	if err := open(c.ListenClientHTTPURLs, door.HTTP); err != nil {
+	if err := open(c.ListenClientHTTPURLs, apiserver.HTTP); err != nil {
 		return nil, err
 	}
-	if err := open(c.ListenMetricsURLs, door.Metrics); err != nil {
+	if err := open(c.ListenMetricsURLs, apiserver.Metrics); err != nil {
 		return nil, err
 	}
 	for _, l := range c.ClientListeners {
-		listeners = append(listeners, listener{Listener: l, traffic: door.All, plain: true})
+		listeners = append(listeners, listener{Listener: l, traffic: apiserver.All, plain: true})
 	}
 	return listeners, nil
 }

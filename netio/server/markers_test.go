@@ -14,10 +14,11 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 )
 
 func noError(t *testing.T, err error) {
@@ -53,7 +54,7 @@ func wantKey(t *testing.T, s *Server, key string, want bool) {
 }
 
 // launch starts a server without waiting for a quorum.
-func launch(t *testing.T, c Config) *Server {
+func launch(t *testing.T, c config.Member) *Server {
 	t.Helper()
 	s, err := Start(c)
 	noError(t, err)
@@ -62,7 +63,7 @@ func launch(t *testing.T, c Config) *Server {
 }
 
 // addAndStart adds the member of a configuration, after it has removed old, unless that is nil.
-func addAndStart(t *testing.T, at, old *Server, c Config) *Server {
+func addAndStart(t *testing.T, at, old *Server, c config.Member) *Server {
 	t.Helper()
 	client := dial(t, at)
 	if old != nil {
@@ -75,21 +76,21 @@ func addAndStart(t *testing.T, at, old *Server, c Config) *Server {
 	return start(t, c)
 }
 
-func restoreInto(t *testing.T, c Config, backup string) {
+func restoreInto(t *testing.T, c config.Member, backup string) {
 	t.Helper()
 	removeGlobs(t, c.DataDir)
-	_, err := atrest.RestoreBackup(atrest.Restoration{Path: backup, Name: c.Name, DataDir: c.DataDir,
+	_, err := offlinedir.RestoreBackup(offlinedir.RestoreOptions{Path: backup, Name: c.Name, DataDir: c.DataDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken,
 		AdvertisePeerURLs: c.AdvertisePeerURLs})
 	noError(t, err)
 }
 
-// The oracle test of cmd/internal/runbook has the wipes without a --wal-dir.
+// The oracle test of internal/e2e/runbook has the wipes without a --wal-dir.
 func TestMarkers_RefuseTheOldIDButNotANewOne(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	walDirs := t.TempDir()
-	servers := startThree(t, func(c *Config) {
+	servers := startThree(t, func(c *config.Member) {
 		c.StrictReconfig = false
 		c.WALDir = filepath.Join(walDirs, c.Name)
 	})
@@ -119,7 +120,7 @@ func TestMarkers_RefuseTheOldIDButNotANewOne(t *testing.T) {
 
 func TestMarkers_WithTheDefaultPathAsWALDir(t *testing.T) {
 	t.Parallel()
-	servers := startThree(t, func(c *Config) {
+	servers := startThree(t, func(c *config.Member) {
 		c.StrictReconfig = false
 		c.WALDir = filepath.Join(c.DataDir, "member", "wal")
 	})
@@ -239,7 +240,7 @@ func TestFirstMember_IsWiped(t *testing.T) {
 		for range 2 {
 			stop(t, s)
 			removeGlobs(t, alone.DataDir)
-			if err := refusedToStart(t, alone); !errors.Is(err, node.ErrBootstrapped) {
+			if err := refusedToStart(t, alone); !errors.Is(err, membership.ErrBootstrapped) {
 				t.Fatal(err)
 			}
 			s = start(t, repair)
@@ -266,13 +267,13 @@ func TestFirstMember_IsWiped(t *testing.T) {
 		wantKey(t, peers[0], "first", true)
 		for _, force := range []bool{true, false} {
 			c.ForceNewCluster = force
-			if err := refusedToStart(t, c); !errors.Is(err, node.ErrStaleData) {
+			if err := refusedToStart(t, c); !errors.Is(err, core.ErrStaleData) {
 				t.Fatal(err)
 			}
 		}
 		c.ForceNewCluster = true
 		s = start(t, c)
-		await(t, "foreign peers", func() bool { return len(s.driver.Status().Foreign) > 0 })
+		await(t, "foreign peers", func() bool { return len(s.driver.Status().ForeignPeers) > 0 })
 		wantKey(t, s, "second", true)
 		wantKey(t, s, "first", false)
 	})

@@ -11,14 +11,14 @@ import (
 // rollback to a build that expects them elsewhere.
 func (s *Server) migrateMetadataFiles() {
 	allowed := func(v *statemachine.View) bool { return v.Format() >= format.MemberDir }
-	if !s.dir.Beside() || !s.await(allowed) {
+	if !s.dir.HasLegacyLayout() || !s.await(allowed) {
 		return
 	}
 	s.metadataMu.Lock()
 	defer s.metadataMu.Unlock()
-	err := s.dir.Astray()
+	err := s.dir.FilesMissing()
 	if err == nil {
-		err = s.dir.Gather()
+		err = s.dir.MigrateMetadata()
 	}
 	if err != nil {
 		s.log.Warn("failed to move metadata files into the member directory; will retry at the "+
@@ -35,7 +35,7 @@ func (s *Server) migrateEtcdGuard() {
 	if !s.dir.GuardIsOld() || !s.await(allowed) {
 		return
 	}
-	err := s.dir.Astray()
+	err := s.dir.FilesMissing()
 	if err == nil {
 		err = s.dir.MoveGuard()
 	}
@@ -49,7 +49,7 @@ func (s *Server) migrateEtcdGuard() {
 func (s *Server) raiseDirFormat() error {
 	s.metadataMu.Lock()
 	defer s.metadataMu.Unlock()
-	if err := s.dir.Astray(); err != nil { // another member's directory may be mounted there
+	if err := s.dir.FilesMissing(); err != nil { // another member's directory may be mounted there
 		return err
 	}
 	return s.dir.RaiseFormat()

@@ -9,4 +9,4 @@ import (
 
 const identityName = boot.IdentityName
 
-func founders(c *Config) (boot.Identity, error) { return config.Flags(c).Founders() }
+func initialMembers(c *config.Member) (boot.Identity, error) { return config.Flags(c).InitialMembers() }

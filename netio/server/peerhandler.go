@@ -14,7 +14,7 @@ import (
 
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/server/recorder"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -23,7 +23,7 @@ import (
 type peerHandler struct {
 	driver  *driver.Driver
 	cluster uint64
-	// memberList is transport.Config.AboutUs. It returns nil until the member runs.
+	// memberList is transport.Config.MemberListRequest. It returns nil until the member runs.
 	memberList func() []byte
 	// timeSeries returns the member's last hour. Call it only once memberList returns non-nil.
 	timeSeries func() *inspectpb.Numbers

@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/transport"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // peerNetwork is the member's transport. It accepts connections only after the first SetPeers.
@@ -20,7 +20,7 @@ import (
 // connections queue in the kernel.
 type peerNetwork struct {
 	*transport.Transport
-	gate *gate
+	latch *latch
 }
 
 var (
@@ -31,7 +31,7 @@ var (
 // SetPeers implements port.Network.
 func (p *peerNetwork) SetPeers(list []port.Peer) {
 	p.Transport.SetPeers(list)
-	p.gate.open()
+	p.latch.open()
 }
 
 // SendEncoded implements port.EncodingNetwork.
@@ -41,30 +41,30 @@ func (p *peerNetwork) SendEncoded(
 	p.EncodeAndSend(to, class, size, encode)
 }
 
-// gate is a latch that opens once and stays open.
-type gate struct {
+// latch is a latch that opens once and stays open.
+type latch struct {
 	opened chan struct{}
 	once   sync.Once
 }
 
-func (g *gate) open() { g.once.Do(func() { close(g.opened) }) }
+func (g *latch) open() { g.once.Do(func() { close(g.opened) }) }
 
-// gatedListener blocks Accept until its gate opens.
-type gatedListener struct {
+// latchedListener blocks Accept until its latch opens.
+type latchedListener struct {
 	net.Listener
-	gate *gate
+	latch *latch
 }
 
 // Accept implements net.Listener.
-func (l gatedListener) Accept() (net.Conn, error) {
-	<-l.gate.opened
+func (l latchedListener) Accept() (net.Conn, error) {
+	<-l.latch.opened
 	return l.Listener.Accept()
 }
 
-// Close implements net.Listener. It opens the gate, so that Accept returns.
-func (l gatedListener) Close() error {
+// Close implements net.Listener. It opens the latch, so that Accept returns.
+func (l latchedListener) Close() error {
 	err := l.Listener.Close()
-	l.gate.open()
+	l.latch.open()
 	return err
 }
 
@@ -76,9 +76,9 @@ type peerSockets struct {
 }
 
 // listenPeers opens the peer listeners, without accepting connections yet.
-func listenPeers(c *Config, log port.Logger) (s *peerSockets, err error) {
+func listenPeers(c *config.Member, log port.Logger) (s *peerSockets, err error) {
 	s = &peerSockets{}
-	if slices.ContainsFunc(c.ListenPeerURLs, listen.Secure) && !c.PeerTLS.CanListen() {
+	if slices.ContainsFunc(c.ListenPeerURLs, listen.RequiresTLS) && !c.PeerTLS.CanListen() {
 		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", config.Texts(c.ListenPeerURLs))
 	}
 	s.tls, err = tls.OpenPeer(c.PeerTLS, log)
@@ -100,7 +100,7 @@ func (s *peerSockets) close() error {
 
 // localAddr returns the source address for dialling peers, if SetMemberLocalAddr is set. As in
 // etcd, it is the first suitable advertised IP, so peers that check addresses see a known one.
-func localAddr(c *Config, log port.Logger) net.IP {
+func localAddr(c *config.Member, log port.Logger) net.IP {
 	if !c.SetMemberLocalAddr {
 		return nil
 	}
@@ -117,22 +117,22 @@ func localAddr(c *Config, log port.Logger) net.IP {
 // openPeers creates the transport, which takes ownership of the peer listeners.
 func (s *Server) openPeers(cluster uint64, log port.Logger) {
 	c, sockets, d := &s.config, s.sockets, s.driver
-	g := &gate{opened: make(chan struct{})}
+	g := &latch{opened: make(chan struct{})}
 	listeners := sockets.listeners
 	sockets.listeners = nil
 	for i := range listeners {
 		log.Log(port.Info, "serving peer traffic", "address", listeners[i].Addr().String())
-		listeners[i] = gatedListener{listeners[i], g}
+		listeners[i] = latchedListener{listeners[i], g}
 	}
 	t := transport.New(transport.Config{
-		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), AboutUs: s.encodedMemberList,
-		Pages: &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList, timeSeries: s.recorder.Numbers}, Replace: s.handleReplace,
-		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, Greeted: d.Greeted, Gone: d.Gone,
-		Logger: log, Newcomers: s.descriptors.Newcomers, LocalAddr: localAddr(c, log),
+		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), MemberListRequest: s.encodedMemberList,
+		HTTPHandler: &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList, timeSeries: s.recorder.Numbers}, Replace: s.handleReplace,
+		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, PeerConnected: d.PeerConnected, Gone: d.Gone,
+		Logger: log, MaxPendingConns: s.descriptors.MaxPendingConns, LocalAddr: localAddr(c, log),
 		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,
 		Refused: func(by port.MemberID, verdict links.Verdict) {
 			if verdict == links.RemovedMember {
-				d.Dismissed(by)
+				d.ReportedRemoved(by)
 			}
 		},
 	})

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 )
 
@@ -15,7 +16,7 @@ import (
 func TestListenPeers_SharesThePortWhereAskedTo(t *testing.T) {
 	log := logging.NewPort(zap.NewNop())
 	for _, reuse := range []bool{true, false} {
-		c := Config{ReusePort: reuse, ListenPeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
+		c := config.Member{ReusePort: reuse, ListenPeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
 		first, err := listenPeers(&c, log)
 		if err != nil {
 			t.Fatal(err)

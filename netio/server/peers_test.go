@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 )
 
@@ -22,7 +23,7 @@ func TestLocalAddr(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := Config{SetMemberLocalAddr: true, AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "localhost:2380"}, *u}}
+		c := config.Member{SetMemberLocalAddr: true, AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "localhost:2380"}, *u}}
 		if got := localAddr(&c, logging.NewPort(zap.NewNop())).String(); got != want {
 			t.Errorf("%s: %s, want %s", advertised, got, want)
 		}

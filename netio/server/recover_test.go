@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -44,14 +44,14 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := atrest.Recover(atrest.Recovery{DataDir: older, Others: []string{c.DataDir}}); !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Use "+c.DataDir+" instead") {
+	if _, err := offlinedir.Recover(offlinedir.RecoverOptions{DataDir: older, Others: []string{c.DataDir}}); !errors.Is(err, offline.ErrLaterEntries) || !strings.Contains(err.Error(), "Use "+c.DataDir+" instead") {
 		t.Errorf("an older copy was recovered from: error %v", err)
 	}
 	if after, _ := os.ReadFile(filepath.Join(older, "member", identityName)); string(after) != string(before) {
 		t.Errorf("the refused directory was changed: %s", after)
 	}
 
-	done, err := atrest.Recover(atrest.Recovery{DataDir: c.DataDir, Others: []string{older}})
+	done, err := offlinedir.Recover(offlinedir.RecoverOptions{DataDir: c.DataDir, Others: []string{older}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,12 +64,12 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 		t.Errorf("after it: %v, error %v", got, err)
 	}
 	stop(t, s)
-	if _, err := atrest.Recover(atrest.Recovery{DataDir: c.DataDir, Others: []string{older}}); err == nil || !strings.Contains(err.Error(), "can't be compared") {
+	if _, err := offlinedir.Recover(offlinedir.RecoverOptions{DataDir: c.DataDir, Others: []string{older}}); err == nil || !strings.Contains(err.Error(), "can't be compared") {
 		t.Errorf("directories of two clusters were compared: error %v", err)
 	}
 	// What was kept is a whole member's.
 	c.DataDir = t.TempDir()
-	if err := os.CopyFS(c.DataDir, os.DirFS(done.Aside[0])); err != nil {
+	if err := os.CopyFS(c.DataDir, os.DirFS(done.SetAsideDirs[0])); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := dial(t, start(t, c)).Get(bounded(t), "last"); err != nil || len(got.Kvs) != 1 || got.Header.ClusterId != done.Before {
@@ -79,7 +79,7 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 
 func TestRecover_NeedsAMembersData(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "nothing")
-	if _, err := atrest.Recover(atrest.Recovery{DataDir: dir}); err == nil || !strings.Contains(err.Error(), dir) {
+	if _, err := offlinedir.Recover(offlinedir.RecoverOptions{DataDir: dir}); err == nil || !strings.Contains(err.Error(), dir) {
 		t.Errorf("error %v", err)
 	}
 	if _, err := os.Stat(dir); err == nil {

@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/call"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -26,16 +26,16 @@ func (s *Server) handleReplace(ctx context.Context, old port.MemberID, payload [
 }
 
 func (s *Server) replaceMember(ctx context.Context, old port.MemberID, payload []byte) error {
-	req, err := boot.DecodeWish(payload)
+	req, err := boot.DecodeReplacementRequest(payload)
 	switch {
 	case err != nil:
 		return err
 	case !s.progress.running.Load():
-		return fmt.Errorf("this member is still starting; %w", call.ErrUntouched)
+		return fmt.Errorf("this member is still starting; %w", call.ErrNoMemberRemoved)
 	case old == s.self || s.peers.ConnectedFor(old) > 0:
 		return fmt.Errorf("cannot replace member %x while it is running and connected. Check "+
 			"whether another process uses a copy of its data directory; %w",
-			uint64(old), call.ErrUntouched)
+			uint64(old), call.ErrNoMemberRemoved)
 	}
 	var result error
 	if err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {

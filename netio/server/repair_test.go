@@ -16,14 +16,15 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // refusedToStart starts a member that has lost its data, and waits until it ends.
-func refusedToStart(t *testing.T, c Config) error {
+func refusedToStart(t *testing.T, c config.Member) error {
 	t.Helper()
 	s, err := Start(c)
 	if err != nil {
@@ -47,7 +48,7 @@ func refusedToStart(t *testing.T, c Config) error {
 func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	walDirs := t.TempDir()
-	servers := startThree(t, func(c *Config) {
+	servers := startThree(t, func(c *config.Member) {
 		c.StrictReconfig = false
 		c.WALDir = filepath.Join(walDirs, c.Name)
 	})
@@ -136,7 +137,7 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	walDirs, aside := t.TempDir(), filepath.Join(t.TempDir(), "aside")
-	servers := startThree(t, func(c *Config) {
+	servers := startThree(t, func(c *config.Member) {
 		c.StrictReconfig = false
 		c.WALDir = filepath.Join(walDirs, c.Name)
 	})
@@ -189,14 +190,14 @@ func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 // The members of a new cluster may all have the flag, and be started more than once before there is
 // a cluster. None of them is taken for one that has lost its data.
 func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
-	servers := startThree(t, func(c *Config) {
+	servers := startThree(t, func(c *config.Member) {
 		c.RepairFromPeers = true
 		if s, err := Start(*c); err == nil { // it begins a log, and waits for the others; where its port is taken, startThree tries again
 			_ = s.Close(t.Context())
 		}
 	})
 	for i, s := range servers {
-		who, err := founders(&s.config)
+		who, err := initialMembers(&s.config)
 		if err != nil || who.Self != s.self {
 			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.self, who.Self, err)
 		}
@@ -205,10 +206,10 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 
 // A damaged copy of a running member's data directory asks each peer, including the original.
 func TestRepairFromPeers_ARunningMemberDoesNotReplaceItself(t *testing.T) {
-	servers := startThree(t, func(*Config) {})
+	servers := startThree(t, func(*config.Member) {})
 	s := servers[0]
-	wish := boot.Wish{Recorded: true, URLs: s.startup.AdvertisePeerURLs}
-	err := s.replaceMember(bounded(t), s.self, wish.Encode())
+	replacement := boot.ReplacementRequest{Recorded: true, URLs: s.startup.AdvertisePeerURLs}
+	err := s.replaceMember(bounded(t), s.self, replacement.Encode())
 	if err == nil || !strings.Contains(err.Error(), "while it is running") {
 		t.Errorf("error %v", err)
 	}
@@ -260,7 +261,7 @@ func restartWithoutHistory(t *testing.T, servers []*Server) {
 
 // The repair is a second attempt to start, which needs the caller's listeners too.
 func TestRepairFromPeers_KeepsTheCallersListeners(t *testing.T) {
-	s := startThree(t, func(c *Config) { c.StrictReconfig = false })[2]
+	s := startThree(t, func(c *config.Member) { c.StrictReconfig = false })[2]
 	c := s.config
 	stop(t, s)
 	segments, _ := filepath.Glob(filepath.Join(c.DataDir, "member", "wal", "*.seg"))

@@ -12,9 +12,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/netio/atrest"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/node/backup/etcddb"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -88,15 +88,15 @@ func TestRestoreBackup_BringsEverythingBack(t *testing.T) {
 	path := saved(t, client)
 	stop(t, s)
 
-	how := atrest.Restoration{
+	how := offlinedir.RestoreOptions{
 		Path: path, Name: "new", DataDir: filepath.Join(t.TempDir(), "data"), WALDir: filepath.Join(t.TempDir(), "wal"), InitialCluster: "new=http://127.0.0.1:7",
 		AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}},
 	}
-	done, err := atrest.RestoreBackup(how)
+	done, err := offlinedir.RestoreBackup(how)
 	if err != nil || done.Revision != hash.HashRevision {
 		t.Fatalf("%+v, error %v", done, err)
 	}
-	if _, err := atrest.RestoreBackup(how); err == nil || !strings.Contains(err.Error(), "not empty") {
+	if _, err := offlinedir.RestoreBackup(how); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("restored over a data directory: error %v", err)
 	}
 	c.DataDir, c.WALDir, c.Name = how.DataDir, how.WALDir, "new"
@@ -119,7 +119,7 @@ func TestRestoreBackup_BringsEverythingBack(t *testing.T) {
 	}
 	v := s.driver.View()
 	defer v.Release()
-	if on, _ := v.Auth(); !on || bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)) || len(v.TokenKey()) == 0 {
+	if on, _ := v.Auth(); !on || bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix)) || len(v.TokenKey()) == 0 {
 		t.Errorf("tokens are signed with a key that whoever has the backup can make: %q", v.TokenKey())
 	}
 }
@@ -133,7 +133,7 @@ func TestRestoreBackup_LaterRevisions(t *testing.T) {
 	path := saved(t, dial(t, s))
 	stop(t, s)
 	c.DataDir = filepath.Join(t.TempDir(), "data")
-	done, err := atrest.RestoreBackup(atrest.Restoration{
+	done, err := offlinedir.RestoreBackup(offlinedir.RestoreOptions{
 		Path: path, Name: "default", DataDir: c.DataDir, InitialCluster: "default=http://127.0.0.1:7", RevisionBump: 1000,
 		AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}},
 	})
@@ -156,7 +156,7 @@ func TestRestoreBackup_RefusesWhatIsDamaged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	how := atrest.Restoration{Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
+	how := offlinedir.RestoreOptions{Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
 	for name, x := range map[string]struct {
 		file []byte
 		skip bool
@@ -165,14 +165,14 @@ func TestRestoreBackup_RefusesWhatIsDamaged(t *testing.T) {
 		"another byte":              {append(append([]byte{}, whole[:20000]...), append([]byte{whole[20000] + 1}, whole[20001:]...)...), false, "expected sha256 ["},
 		"no hash":                   {whole[:len(whole)-32], false, offline.ErrNoHash.Error()},
 		"no hash, and not asked":    {whole[:len(whole)-32], true, ""},
-		"its end is gone":           {whole[:len(whole)-32-4096], true, backup.ErrDamaged.Error()},
-		"something else altogether": {bytes.Repeat([]byte("x"), 1<<16), true, backup.ErrDamaged.Error()},
+		"its end is gone":           {whole[:len(whole)-32-4096], true, etcddb.ErrDamaged.Error()},
+		"something else altogether": {bytes.Repeat([]byte("x"), 1<<16), true, etcddb.ErrDamaged.Error()},
 	} {
 		how.Path, how.DataDir, how.SkipHashCheck = filepath.Join(t.TempDir(), "file"), filepath.Join(t.TempDir(), "data"), x.skip
 		if err := os.WriteFile(how.Path, x.file, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := atrest.RestoreBackup(how)
+		_, err := offlinedir.RestoreBackup(how)
 		if x.want == "" && err != nil || x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%s: error %v, want %q", name, err, x.want)
 		}
@@ -183,7 +183,7 @@ func TestRestoreBackup_RefusesWhatIsDamaged(t *testing.T) {
 			t.Errorf("%s: the file was changed, or %v", name, err)
 		}
 	}
-	if _, err := atrest.BackupStatus(filepath.Join(t.TempDir(), "nothing")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := offlinedir.BackupStatus(filepath.Join(t.TempDir(), "nothing")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error %v", err)
 	}
 }

@@ -9,13 +9,14 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/netio/atrest"
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 )
 
 // One member of three is restored with the flags that it always had. It has its old ids, but takes
 // no part in the old cluster, and says what to do. That helps.
 func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
-	servers := startThree(t, func(c *Config) { c.StrictReconfig = false })
+	servers := startThree(t, func(c *config.Member) { c.StrictReconfig = false })
 	client := dial(t, servers[0])
 	put, err := client.Put(bounded(t), "k", "in the backup")
 	if err != nil {
@@ -33,7 +34,7 @@ func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
 		}
 	}
 	empty(servers[2])
-	done, err := atrest.RestoreBackup(atrest.Restoration{Path: backup, Name: c.Name, DataDir: c.DataDir,
+	done, err := offlinedir.RestoreBackup(offlinedir.RestoreOptions{Path: backup, Name: c.Name, DataDir: c.DataDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs})
 	if err != nil || done.Member != id || done.Cluster != put.Header.ClusterId {
 		t.Fatalf("restored as %+v, want member %v of cluster %x; error %v", done, id, put.Header.ClusterId, err)

@@ -9,7 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
 )
@@ -20,7 +21,7 @@ import (
 //
 // Plaintext peer URLs are exempt: a running cluster gets its certificates first, and then changes
 // one peer URL at a time.
-func CheckRestrictions(c *Config) error {
+func CheckRestrictions(c *config.Member) error {
 	client := restriction(&c.ClientTLS, "--", "--client-")
 	peer := restriction(&c.PeerTLS, "--peer-", "--peer-")
 	clientURLs := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs)
@@ -46,7 +47,7 @@ func CheckRestrictions(c *Config) error {
 }
 
 // CheckTLS validates c's TLS settings and files as Start does, without any side effect.
-func CheckTLS(c *Config) error {
+func CheckTLS(c *config.Member) error {
 	if err := CheckRestrictions(c); err != nil {
 		return err
 	}
@@ -78,14 +79,14 @@ func restriction(c *tls.Config, short, long string) string {
 }
 
 // servesClientTLS reports whether a listener uses c.ClientTLS.
-func servesClientTLS(c *Config) bool {
+func servesClientTLS(c *config.Member) bool {
 	urls := slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs)
-	return slices.ContainsFunc(urls, listen.Secure)
+	return slices.ContainsFunc(urls, listen.RequiresTLS)
 }
 
 // isExposed reports whether other machines can reach a listen URL without TLS.
 func isExposed(u url.URL) bool {
 	isLocal := u.Scheme == "unix" || u.Hostname() == "localhost" ||
 		net.ParseIP(u.Hostname()).IsLoopback()
-	return !isLocal && !listen.Secure(u)
+	return !isLocal && !listen.RequiresTLS(u)
 }

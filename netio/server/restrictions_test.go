@@ -13,8 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
@@ -23,10 +24,10 @@ import (
 func TestStart_RefusesRestrictionsWithoutEffect(t *testing.T) {
 	ca := tlstest.NewAuthority(t, "ca")
 	nameless := ca.Issue("member", func(c *x509.Certificate) { c.IPAddresses = nil })
-	for want, adjust := range map[string]func(*Config){
-		"no client URL uses TLS":       func(c *Config) { c.ClientTLS.TrustedCAFile = ca.File },
-		"needs --peer-trusted-ca-file": func(c *Config) { c.PeerTLS.AllowedCNs = []string{"member"} },
-		"no IP address or DNS name":    func(c *Config) { c.PeerTLS = mutualTLS(ca, nameless, "") },
+	for want, adjust := range map[string]func(*config.Member){
+		"no client URL uses TLS":       func(c *config.Member) { c.ClientTLS.TrustedCAFile = ca.File },
+		"needs --peer-trusted-ca-file": func(c *config.Member) { c.PeerTLS.AllowedCNs = []string{"member"} },
+		"no IP address or DNS name":    func(c *config.Member) { c.PeerTLS = mutualTLS(ca, nameless, "") },
 	} {
 		c := loopback(t)
 		adjust(&c)
@@ -79,7 +80,7 @@ func TestRevocation_DisconnectsAPeer(t *testing.T) {
 	crl := filepath.Join(t.TempDir(), "crl")
 	ca.Revoke(crl)
 	var last tlstest.Pair
-	servers := startThree(t, func(c *Config) {
+	servers := startThree(t, func(c *config.Member) {
 		last = ca.Issue(c.Name, nil)
 		c.PeerTLS = mutualTLS(ca, last, crl)
 		c.ListenPeerURLs[0].Scheme = "https" // shared with AdvertisePeerURLs

@@ -10,9 +10,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/netio/atrest"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/disktest"
+	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -39,7 +39,7 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 	if _, err := client.Put(bounded(t), "k", "saved"); err != nil {
 		t.Fatal(err)
 	}
-	how := atrest.Restoration{Path: saved(t, client), Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
+	how := offlinedir.RestoreOptions{Path: saved(t, client), Name: "default", InitialCluster: "default=http://127.0.0.1:7", AdvertisePeerURLs: []url.URL{{Scheme: "http", Host: "127.0.0.1:7"}}}
 	if _, err := client.Put(bounded(t), "k", "later"); err != nil {
 		t.Fatal(err)
 	}
@@ -61,17 +61,17 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 
 	remove()
 	how.DataDir = c.DataDir
-	if _, err := atrest.RestoreBackup(how); err != nil {
+	if _, err := offlinedir.RestoreBackup(how); err != nil {
 		t.Fatal(err)
 	}
 	holds("restored in its place", "saved")
-	if _, err := atrest.RestoreBackup(how); err == nil {
+	if _, err := offlinedir.RestoreBackup(how); err == nil {
 		t.Error("restored over a member")
 	}
 
 	remove()
 	how.DataDir = filepath.Join(t.TempDir(), "restored")
-	if _, err := atrest.RestoreBackup(how); err != nil {
+	if _, err := offlinedir.RestoreBackup(how); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(how.DataDir, "member"), member); err != nil {
@@ -82,7 +82,7 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 	// An attempt that fails leaves what was there.
 	remove()
 	how.DataDir, how.Path = c.DataDir, stranger
-	if _, err := atrest.RestoreBackup(how); err == nil {
+	if _, err := offlinedir.RestoreBackup(how); err == nil {
 		t.Error("restored from a directory")
 	}
 	if _, err := os.Stat(member); !errors.Is(err, os.ErrNotExist) {
@@ -102,14 +102,14 @@ func TestGatherNotes_OnceTheClusterHasGoneOn(t *testing.T) {
 	c := loopback(t)
 	c.DataDir = disktest.DataDir(t, disktest.Early)
 	d, err := disk.OpenDir(c.DataDir, disk.DirOptions{})
-	if err != nil || !d.Beside() {
+	if err != nil || !d.HasLegacyLayout() {
 		t.Fatalf("error %v, or the notes were moved too early", err)
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
 	s := start(t, c)
-	for ctx := bounded(t); s.dir.Beside(); time.Sleep(time.Millisecond) {
+	for ctx := bounded(t); s.dir.HasLegacyLayout(); time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil {
 			t.Fatalf("at format version %d the notes are still beside member/", s.driver.Status().Format)
 		}
@@ -150,7 +150,7 @@ func TestIdentity_NoticesThatItWasCutShort(t *testing.T) {
 			if err := os.WriteFile(path, whole[:n], 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if got, ok, err := boot.IdentityIn(disk.System, dir); err == nil {
+			if got, ok, err := boot.ReadIdentity(disk.System, dir); err == nil {
 				t.Errorf("build %q, cut at byte %d of %d: it names %+v, %v", build, n, len(whole), got, ok)
 			}
 		}

@@ -22,39 +22,37 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/netio/door"
-	"github.com/detcd/detcd/netio/door/services"
+	"github.com/detcd/detcd/netio/disk/volume"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/etcddir"
-	"github.com/detcd/detcd/netio/internal/volume"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
-	"github.com/detcd/detcd/netio/server/internal/events"
+	"github.com/detcd/detcd/netio/server/events"
 	"github.com/detcd/detcd/netio/server/metrics"
 	"github.com/detcd/detcd/netio/server/recorder"
 	"github.com/detcd/detcd/netio/server/secrets"
-	"github.com/detcd/detcd/netio/source"
+	"github.com/detcd/detcd/netio/shadowsource"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/quota"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/statemachine"
 )
 
-// Config is a member's configuration.
-type Config = config.Member
-
 // DefaultConfig returns etcd's defaults: a single member on the loopback interface, with its data
 // in ./default.etcd.
-func DefaultConfig() Config { return config.Default() }
+func DefaultConfig() config.Member { return config.Default() }
 
 // Errors of Start.
 var (
@@ -66,7 +64,7 @@ var (
 
 // Server is a running member.
 type Server struct {
-	config      Config
+	config      config.Member
 	log         *zap.Logger
 	self        port.MemberID
 	dir         *disk.Dir
@@ -80,13 +78,13 @@ type Server struct {
 	files       fileStatus
 	driver      *driver.Driver
 	watchdog    driver.Watchdog
-	tracer      *tracing.Tracer // nil without tracing
-	bucket      *bucket.Bucket  // nil without continuous backup
-	source      *source.Source  // nil unless this is a shadow
-	sourceLane  port.Lane       // see runInTurn
+	tracer      *tracing.Tracer      // nil without tracing
+	bucket      *bucket.Bucket       // nil without continuous backup
+	source      *shadowsource.Source // nil unless this is a shadow
+	sourceLane  port.Lane            // see runInTurn
 	sockets     *peerSockets
 	peers       *peerNetwork
-	apiServer   *door.Door
+	apiServer   *apiserver.Server
 	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens
 	// them.
 	listeners  []listener
@@ -107,10 +105,10 @@ type Server struct {
 // Start starts a member. When it returns, the sockets are open and the member runs. Clients are
 // served only once it is Ready, which takes a quorum. A member that joins a running cluster first
 // waits for a peer to respond.
-func Start(c Config) (_ *Server, err error) { return StartWithin(context.Background(), c) }
+func Start(c config.Member) (_ *Server, err error) { return StartWithin(context.Background(), c) }
 
 // StartWithin is like Start, but gives up if ctx is done before the member runs.
-func StartWithin(ctx context.Context, c Config) (*Server, error) {
+func StartWithin(ctx context.Context, c config.Member) (*Server, error) {
 	s, err := startOnce(ctx, c, nil)
 	if needsRepair(&c, err) {
 		return startOnce(ctx, c, err)
@@ -119,19 +117,19 @@ func StartWithin(ctx context.Context, c Config) (*Server, error) {
 }
 
 // needsRepair reports whether a failed start is followed by a second attempt.
-func needsRepair(c *Config, err error) bool {
+func needsRepair(c *config.Member, err error) bool {
 	return err != nil && c.RepairFromPeers && boot.Repairable(disk.System, err)
 }
 
 // startOnce makes one attempt to start. prevErr is the repairable error of the previous attempt, or
 // nil.
-func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err error) {
+func startOnce(ctx context.Context, c config.Member, prevErr error) (_ *Server, err error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
 	recent := events.NewList()
-	lines := &logging.Lines{Also: recent.Core()}
-	c.Logger = lines.Keep(c.Logger)
+	lines := &logging.Lines{Unredacted: recent.Core()}
+	c.Logger = lines.Wrap(c.Logger)
 	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
 	s.joined = make(chan struct{})
 	s.ready = make(chan struct{})
@@ -202,7 +200,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	}
 	s.runPeriodically(driver.WatchdogInterval, func() { s.watchdog.Check(s.driver) })
 	s.runPeriodically(fileCheckInterval, s.checkFiles)
-	s.runPeriodically(time.Second, s.memory.Follow)
+	s.runPeriodically(time.Second, s.memory.Refresh)
 	if c.ClientTLS.CRLFile != "" || c.PeerTLS.CRLFile != "" {
 		s.runPeriodically(revocationInterval, s.closeRevoked)
 	}
@@ -210,7 +208,7 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 	s.background.Go(s.checkPeerURLs)
 	s.background.Go(s.warnIfBackupUnconfigured)
 	s.background.Go(s.closeSourceOnPromotion)
-	if len(identity.Founding) > 1 {
+	if len(identity.InitialMembers) > 1 {
 		s.background.Go(func() { s.watchBootstrap(identity) })
 	}
 	return s, nil
@@ -219,10 +217,10 @@ func startOnce(ctx context.Context, c Config, prevErr error) (_ *Server, err err
 // prepareStart sets s.startup.
 func (s *Server) prepareStart(ctx context.Context) {
 	s.startup = &boot.Start{
-		Flags: *config.Flags(&s.config), Machine: disk.System, Others: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+		Flags: *config.Flags(&s.config), FileSystem: disk.System, Peers: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
 		MissingMount: volume.MissingMount,
-		Means: offline.Means{
-			Limits:  node.Limits{StoreBytes: s.memory.Budget()},
+		Resources: offline.Resources{
+			Limits:  core.Limits{StoreBytes: s.memory.Budget()},
 			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },
 		},
 		OpenDir: func() (*datadir.Dir, error) {
@@ -241,7 +239,7 @@ func (s *Server) prepareStart(ctx context.Context) {
 		},
 		CloseDir: func() error { return s.dir.Close() },
 		OpenEtcd: func() (*boot.Etcd, error) {
-			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.startup.Means.Limits)
+			return etcddir.Claim(s.config.DataDir, s.config.WALDir, s.startup.Resources.Limits)
 		},
 		Shadow:   len(s.config.Follow) > 0,
 		Discover: func(hasIdentity bool) error { return s.discover(ctx, hasIdentity) },
@@ -254,12 +252,12 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 	self, cluster := identity.Self, identity.Cluster
 	c := &s.config
 	logger := logging.NewPort(s.log)
-	if err := s.startup.FoundCorrupt(self); err != nil {
-		return s.startup.WaysOn(err)
+	if err := s.startup.CheckCorruptMarker(self); err != nil {
+		return s.startup.WithAdvice(err)
 	}
 	s.openPeers(cluster, logger)
-	nodeConfig := node.Config{
-		Life:            rand.Uint64(),
+	nodeConfig := core.Config{
+		RunID:           rand.Uint64(),
 		Name:            c.Name,
 		ClientURLs:      config.Texts(c.AdvertiseClientURLs),
 		StrictReconfig:  c.StrictReconfig,
@@ -287,25 +285,25 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{
 		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: memberLog,
-		WALLane: s.driver.Lane(), ReachLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
+		WALLane: s.driver.Lane(), WatermarkLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// These lanes' work is optional: the WAL has all the data of a snapshot or value file.
-		SnapshotLane: s.driver.SpareLane(), HistoryLane: s.driver.SpareLane(), ScrubLane: s.driver.SpareLane(),
+		SnapshotLane: s.driver.OptionalLane(), HistoryLane: s.driver.OptionalLane(), ScrubLane: s.driver.OptionalLane(),
 		Observer: s.events.Observer(self, c, s.metrics.Observer(self, logger, s.tracer,
-			failureObserver{s: s, repairCommand: s.startup.Healing()})),
+			failureObserver{s: s, repairCommand: s.startup.RepairAdvice()})),
 		Joined: func() { close(s.joined) }, TokenKey: secrets.NewKey,
-		Scratch: s.startup.Means.Scratch,
-		Space: &node.SpacePorts{Lane: s.driver.SpareLane(), MemoryLimit: s.memory.Limit,
-			Apart: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
+		Scratch: s.startup.Resources.Scratch,
+		Space: &quota.SpacePorts{Lane: s.driver.OptionalLane(), MemoryLimit: s.memory.Limit,
+			SeparateWAL: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
 		RaiseDirFormat: s.raiseDirFormat, Compacted: s.metrics.ObserveCompaction,
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.observeRead)
-	s.memory.Provide(&nodeConfig.Limits, &ports, s.progress.loadedPercent)
+	s.memory.Configure(&nodeConfig.Limits, &ports, s.progress.loadedPercent)
 	m, err := s.startup.Open(identity, nodeConfig, ports)
 	if err != nil {
 		return err
 	}
-	s.dir.Keep()
+	s.dir.StartMonitoring()
 	s.log.Info("starting member", zap.String("local-member-id", formatID(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
 		zap.Uint64("snapshot-catchup-entries", c.CatchUpEntries))
 	opened(m.Status())
@@ -332,26 +330,26 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 	}
 	member := &metrics.Member{
 		ID: s.self, Driver: s.driver, Memory: s.memory, Quota: limits.QuotaBytes,
-		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), Astray: s.files.writeError, Certificates: s.certificateExpiries,
+		Log: s.dir.WAL(), Snapshots: s.dir.Snapshots(), FilesMissing: s.files.writeError, Certificates: s.certificateExpiries,
 		Peers: func() []transport.PeerStatus { return s.peers.Peers() }, // s.peers is still nil
 
 		BackupUnset: s.backupUnset(), FailingReloads: s.failingReloads, Ready: s.isReady,
 	}
-	s.metrics.Show(member)
+	s.metrics.RegisterMember(member)
 	s.recorder = recorder.New(recorder.Source{
 		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
 		Events: s.events.All, Turns: &s.turns, Starting: func() bool { return !s.serving.Load() },
-		AskForPage: func(url string, r *http.Request) (*http.Response, error) {
-			return s.peers.AskForPage(url, r)
+		PeerRoundTrip: func(url string, r *http.Request) (*http.Response, error) {
+			return s.peers.PeerRoundTrip(url, r)
 		},
 	})
-	gate := call.Gate{
+	latch := call.Admitter{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost),
-		Astray: s.files.writeError, Recorder: s.recorder, Admit: s.admit,
+		FilesMissing: s.files.writeError, Recorder: s.recorder, Admit: s.admit,
 	}
-	s.apiServer, err = door.New(door.Config{
-		Config: services.Config{
-			Member: *c, Gate: gate, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
+	s.apiServer, err = apiserver.New(apiserver.Config{
+		ServicesConfig: apiserver.ServicesConfig{
+			Member: *c, Admitter: latch, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
 			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
 		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.describe,
@@ -360,15 +358,15 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 	if err != nil {
 		return err
 	}
-	s.serve(door.Metrics)
+	s.serve(apiserver.Metrics)
 	return nil
 }
 
 // quotaBytes returns the storage quota; negative means unlimited.
-func quotaBytes(c *Config) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
+func quotaBytes(c *config.Member) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
 
-// alarmQuota returns node.Config.AlarmQuota.
-func alarmQuota(c *Config) int64 {
+// alarmQuota returns core.Config.AlarmQuota.
+func alarmQuota(c *config.Member) int64 {
 	switch quota := quotaBytes(c); {
 	case c.KeepAlarms:
 		return 0
@@ -379,7 +377,7 @@ func alarmQuota(c *Config) int64 {
 	}
 }
 
-func electionTicks(c *Config) int { return int(c.ElectionTimeout / c.HeartbeatInterval) }
+func electionTicks(c *config.Member) int { return int(c.ElectionTimeout / c.HeartbeatInterval) }
 
 func (s *Server) isReady() bool {
 	select {
@@ -401,12 +399,12 @@ func (s *Server) serveWhenJoined() {
 	}
 	s.serving.Store(true)
 	s.apiServer.Ready()
-	s.serve(door.All)
+	s.serve(apiserver.All)
 	s.logVersion()
 	s.logWebUI()
 	s.logReady()
 	close(s.ready)
-	s.runPeriodically(recorder.Interval, s.recorder.Note)
+	s.runPeriodically(recorder.Interval, s.recorder.RecordPoint)
 	s.runPeriodically(events.AlarmInterval, func() {
 		view := s.driver.View()
 		defer view.Release()
@@ -455,10 +453,10 @@ func (s *Server) runPeriodically(interval time.Duration, fn func()) {
 }
 
 // serve hands the metrics listeners, or all the others, to the API server.
-func (s *Server) serve(t door.Traffic) {
+func (s *Server) serve(t apiserver.Traffic) {
 	for i := range s.listeners {
 		l := &s.listeners[i]
-		if (l.traffic == door.Metrics) != (t == door.Metrics) {
+		if (l.traffic == apiserver.Metrics) != (t == apiserver.Metrics) {
 			continue
 		}
 		s.accept(l)
@@ -466,11 +464,11 @@ func (s *Server) serve(t door.Traffic) {
 		if l.secure {
 			msg = "serving client traffic securely"
 		}
-		if t == door.Metrics {
+		if t == apiserver.Metrics {
 			msg = "serving metrics"
 		}
 		level := zap.InfoLevel
-		if logging.ForPerson(s.log) || l.inProcess() {
+		if logging.IsTerminalFormat(s.log) || l.inProcess() {
 			level = zap.DebugLevel // logReady summarizes this in one line
 		}
 		s.log.Log(level, msg, zap.String("address", l.Addr().String()))
@@ -483,7 +481,7 @@ func (s *Server) accept(l *listener) {
 		return
 	}
 	limit := s.descriptors.Clients
-	if l.traffic == door.Metrics {
+	if l.traffic == apiserver.Metrics {
 		limit = s.descriptors.Metrics
 	}
 	var credentials *tls.Credentials
@@ -498,13 +496,13 @@ func (s *Server) accept(l *listener) {
 // format adds the URLs.
 func (s *Server) logReady() {
 	const ready = "ready to serve client requests"
-	if !logging.ForPerson(s.log) {
+	if !logging.IsTerminalFormat(s.log) {
 		s.log.Info(ready)
 		return
 	}
 	var urls []string
 	for i := range s.listeners {
-		if l := &s.listeners[i]; l.traffic != door.Metrics && !l.inProcess() {
+		if l := &s.listeners[i]; l.traffic != apiserver.Metrics && !l.inProcess() {
 			urls = append(urls, l.url())
 		}
 	}
@@ -515,16 +513,16 @@ func (s *Server) logReady() {
 func (s *Server) Ready() <-chan struct{} { return s.ready }
 
 // Failed delivers the member's fatal error: its disk failed, its data was lost or changed
-// (node.ErrBootstrapped, node.ErrDataLost, node.ErrDiffers), Config.Follow does not match its
-// cluster (node.ErrFollowFlag), or it was removed from its cluster (node.ErrRemoved). From then on
-// it serves no clients. After node.ErrReopen, close the server and start it again.
+// (membership.ErrBootstrapped, node.ErrDataLost, integrity.ErrDiffers), Config.Follow does not match its
+// cluster (shadow.ErrFollowFlag), or it was removed from its cluster (membership.ErrRemoved). From then on
+// it serves no clients. After core.ErrReopen, close the server and start it again.
 func (s *Server) Failed() <-chan error { return s.driver.Failed() }
 
 // ClientAddr returns the address of the first client listener, with the actual port if the URL has
 // port 0.
 func (s *Server) ClientAddr() net.Addr {
 	for i := range s.listeners {
-		if s.listeners[i].traffic != door.Metrics {
+		if s.listeners[i].traffic != apiserver.Metrics {
 			return s.listeners[i].Addr()
 		}
 	}
@@ -534,7 +532,7 @@ func (s *Server) ClientAddr() net.Addr {
 // ClientAddrs returns the addresses of all client listeners.
 func (s *Server) ClientAddrs() (addrs []net.Addr) {
 	for i := range s.listeners {
-		if s.listeners[i].traffic != door.Metrics {
+		if s.listeners[i].traffic != apiserver.Metrics {
 			addrs = append(addrs, s.listeners[i].Addr())
 		}
 	}

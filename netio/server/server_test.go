@@ -17,16 +17,17 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/door/doortest"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/apiserver/apitest"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // loopback is the configuration of a single member with data of its own, on free ports.
-func loopback(t *testing.T) Config {
+func loopback(t *testing.T) config.Member {
 	t.Helper()
 	c := DefaultConfig()
 	c.DataDir = t.TempDir()
@@ -37,7 +38,7 @@ func loopback(t *testing.T) Config {
 }
 
 // start starts a server that is stopped when the test ends, and waits until it serves.
-func start(t *testing.T, c Config) *Server {
+func start(t *testing.T, c config.Member) *Server {
 	t.Helper()
 	s, err := Start(c)
 	if err != nil {
@@ -57,7 +58,7 @@ func start(t *testing.T, c Config) *Server {
 // dial connects etcd's own client.
 func dial(t *testing.T, s *Server) *clientv3.Client {
 	t.Helper()
-	return doortest.Dial(t, s.ClientAddr().String())
+	return apitest.Dial(t, s.ClientAddr().String())
 }
 
 func TestServer_KeepsWhatItAcknowledgedOverARestart(t *testing.T) {
@@ -90,7 +91,7 @@ func reserve(t *testing.T) url.URL {
 }
 
 // startThree starts a cluster of three members and waits until all serve.
-func startThree(t *testing.T, adjust ...func(*Config)) (servers []*Server) {
+func startThree(t *testing.T, adjust ...func(*config.Member)) (servers []*Server) {
 	t.Helper()
 	var peers []url.URL
 	var members []string
@@ -259,32 +260,32 @@ func TestStart_GivesBackWhatItTook(t *testing.T) {
 	start(t, c)
 }
 
-func TestFounders(t *testing.T) {
-	base := func() *Config {
+func TestInitialMembers(t *testing.T) {
+	base := func() *config.Member {
 		c := DefaultConfig()
 		c.Name = "a"
 		c.AdvertisePeerURLs = []url.URL{{Scheme: "http", Host: "h1:2380"}}
 		c.InitialCluster = "a=http://h1:2380,b=http://h2:2380"
 		return &c
 	}
-	who, err := founders(base())
-	if err != nil || len(who.Founding) != 2 || who.Self == 0 || who.Cluster == 0 {
+	who, err := initialMembers(base())
+	if err != nil || len(who.InitialMembers) != 2 || who.Self == 0 || who.Cluster == 0 {
 		t.Fatalf("%+v, error %v", who, err)
 	}
-	for want, change := range map[string]func(*Config){
-		`couldn't find local name "c" in the initial cluster configuration`:                                    func(c *Config) { c.Name = "c" },
-		`--initial-cluster has a=http://h3:2380 but missing from --initial-advertise-peer-urls=http://h1:2380`: func(c *Config) { c.InitialCluster = "a=http://h1:2380,a=http://h3:2380" },
-		`has duplicate url`:       func(c *Config) { c.InitialCluster = "a=http://h1:2380,b=http://h1:2380" },
-		`initial cluster unset`:   func(c *Config) { c.InitialCluster = "" },
-		`URL scheme must be http`: func(c *Config) { c.InitialCluster = "a=h1:2380" },
-		`empty URL given for "a"`: func(c *Config) { c.InitialCluster = "a" },
+	for want, change := range map[string]func(*config.Member){
+		`couldn't find local name "c" in the initial cluster configuration`:                                    func(c *config.Member) { c.Name = "c" },
+		`--initial-cluster has a=http://h3:2380 but missing from --initial-advertise-peer-urls=http://h1:2380`: func(c *config.Member) { c.InitialCluster = "a=http://h1:2380,a=http://h3:2380" },
+		`has duplicate url`:       func(c *config.Member) { c.InitialCluster = "a=http://h1:2380,b=http://h1:2380" },
+		`initial cluster unset`:   func(c *config.Member) { c.InitialCluster = "" },
+		`URL scheme must be http`: func(c *config.Member) { c.InitialCluster = "a=h1:2380" },
+		`empty URL given for "a"`: func(c *config.Member) { c.InitialCluster = "a" },
 	} {
 		c := base()
 		change(c)
-		if _, err := founders(c); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := initialMembers(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", c.InitialCluster, err, want)
 		}
 	}
 }
 
-var bounded = doortest.Bounded
+var bounded = apitest.TimeoutContext

@@ -19,9 +19,11 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/door/doortest"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/apiserver/apitest"
+	"github.com/detcd/detcd/netio/config"
+	nodecore "github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 )
 
 // Every member serves watches of what was written at any other, and its progress covers what was acknowledged there.
@@ -209,10 +211,10 @@ func TestServer_AloneWithoutALeader(t *testing.T) {
 
 func TestServer_SaysThatItWasRemoved(t *testing.T) {
 	s := start(t, loopback(t))
-	s.fail(node.ErrRemoved)
+	s.fail(membership.ErrRemoved)
 	select {
 	case err := <-s.Failed():
-		if !errors.Is(err, node.ErrRemoved) {
+		if !errors.Is(err, membership.ErrRemoved) {
 			t.Errorf("error %v", err)
 		}
 	case <-time.After(suite.Timeout()):
@@ -296,7 +298,7 @@ func TestServer_Metrics(t *testing.T) {
 	_ = servers[1].Close(ctx)
 	lost := `etcd_network_disconnected_peers_total{Local="` + formatID(servers[0].self) +
 		`",Remote="` + peer + `"} `
-	doortest.Until(t, ctx, "the disconnect is counted", func() bool {
+	apitest.Until(t, ctx, "the disconnect is counted", func() bool {
 		text := metricsOf(t, servers[0])
 		return strings.Contains(text, lost) && !strings.Contains(text, lost+"0\n")
 	})
@@ -311,7 +313,7 @@ func metricsOf(t *testing.T, s *Server) string {
 // A slow write says how long the queue, the disk, the other members and the apply took, wherever it was asked for.
 func TestServer_SlowWritesSayWhereTheTimeWent(t *testing.T) {
 	core, lines := observer.New(zap.WarnLevel)
-	for _, s := range startThree(t, func(c *Config) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond }) {
+	for _, s := range startThree(t, func(c *config.Member) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond }) {
 		lines.TakeAll()
 		if _, err := dial(t, s).Put(bounded(t), "a", "b"); err != nil {
 			t.Fatal(err)
@@ -319,7 +321,7 @@ func TestServer_SlowWritesSayWhereTheTimeWent(t *testing.T) {
 		// After a stall of the machine, the member redirects an attempt, and logs that one too.
 		said := lines.FilterField(zap.String("response type", "/etcdserverpb.KV/Put")).
 			Filter(func(e observer.LoggedEntry) bool {
-				return e.ContextMap()["error"] != node.ErrElsewhere.Error()
+				return e.ContextMap()["error"] != nodecore.ErrNotProposable.Error()
 			}).All()
 		if len(said) != 1 {
 			t.Fatalf("%d lines: %v", len(said), said)

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/server/capacity"
 )
 
@@ -78,8 +78,8 @@ func TestLimit_IsFollowedWhileTheMemberRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	capacity.GroupRoot = root
-	defer func() { capacity.GroupRoot = "/" }()
+	capacity.CgroupRoot = root
+	defer func() { capacity.CgroupRoot = "/" }()
 	s := start(t, loopback(t))
 	client := dial(t, s)
 	fillKeys(t, client, "a", 100)

@@ -7,9 +7,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/netio/door"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -38,7 +38,7 @@ func (s *Server) awaitJoined() bool {
 		s.apiServer.HoldClients()
 		for i := range s.listeners {
 			// An in-process caller bypasses admit, so it must wait.
-			if s.listeners[i].traffic != door.Metrics && !s.listeners[i].inProcess() {
+			if s.listeners[i].traffic != apiserver.Metrics && !s.listeners[i].inProcess() {
 				s.accept(&s.listeners[i])
 			}
 		}
@@ -62,8 +62,8 @@ func (s *Server) awaitAuth() bool {
 	})
 }
 
-// admit implements call.Gate.Admit. Until the member is ready, it allows only calls that report a
-// status. The gate still authenticates those.
+// admit implements call.Admitter.Admit. Until the member is ready, it allows only calls that report a
+// status. The admitter still authenticates those.
 func (s *Server) admit(method string) error {
 	if s.serving.Load() {
 		return nil
@@ -91,7 +91,7 @@ func (s *Server) canAuthenticate(v *statemachine.View) bool {
 	}
 	if enabled, _ := v.Auth(); enabled {
 		// Anyone who has the backup can sign tokens with a restored key.
-		return !bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix))
+		return !bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix))
 	}
 	// Once root exists, the next entry may have enabled authentication. Its commit index need not
 	// have reached this member's WAL.

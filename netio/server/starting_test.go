@@ -21,7 +21,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -36,7 +37,7 @@ type outage struct {
 func newOutage(t *testing.T) *outage {
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	t.Cleanup(cancel)
-	return &outage{T: t, ctx: ctx, servers: startThree(t, func(c *Config) {
+	return &outage{T: t, ctx: ctx, servers: startThree(t, func(c *config.Member) {
 		c.HeartbeatInterval = 30 * time.Millisecond
 		c.ElectionTimeout = 300 * time.Millisecond
 		c.InitialCorruptCheck = true
@@ -58,7 +59,7 @@ func (o *outage) stop() {
 	}
 }
 
-func (o *outage) restart(c Config) *Server {
+func (o *outage) restart(c config.Member) *Server {
 	s, err := Start(c)
 	o.must(s, err)
 	o.Cleanup(func() { _ = s.Close(cancelledContext()) })

@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/netio/build"
-	"github.com/detcd/detcd/netio/door"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/ui"
 	"github.com/detcd/detcd/node"
@@ -34,7 +34,7 @@ func (s *Server) logWebUI() {
 	for i := range s.listeners {
 		l := &s.listeners[i]
 		addr, isTCP := l.Addr().(*net.TCPAddr)
-		if !isTCP || l.traffic != door.All && l.traffic != door.HTTP {
+		if !isTCP || l.traffic != apiserver.All && l.traffic != apiserver.HTTP {
 			continue
 		}
 		uiURL := l.url() + ui.Path
@@ -61,7 +61,7 @@ const firstStartTime = 5 * time.Second
 // newMemberLog returns the member's logger, and a function to call once the member is open. Only
 // the terminal format hides lines.
 func newMemberLog(log *zap.Logger) (_ port.Logger, opened func(node.Status)) {
-	if !logging.ForPerson(log) {
+	if !logging.IsTerminalFormat(log) {
 		return logging.NewPort(log), func(node.Status) {}
 	}
 	l := &memberLog{Logger: logging.NewPort(log.WithOptions(zap.AddCallerSkip(1)))}

@@ -33,7 +33,7 @@ func firstStartLog(t *testing.T, logFormat string) string {
 }
 
 func TestFirstStart_TellsAPersonOfThePage_AndEndsReady(t *testing.T) {
-	shown := firstStartLog(t, logging.Person)
+	shown := firstStartLog(t, logging.TerminalFormat)
 	lines := strings.Split(strings.TrimSpace(shown), "\n")
 	if !strings.Contains(lines[len(lines)-1], "ready to serve client requests") ||
 		strings.Contains(shown, "format version") {

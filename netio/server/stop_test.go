@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/netio/door/doortest"
 )
 
 func TestClose_KeepsTheLockWhileALaneWorks(t *testing.T) {
@@ -50,7 +50,7 @@ func TestClose_LetsABackupReadItsValues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	doortest.Until(t, ctx, "values are in files", func() bool {
+	apitest.Until(t, ctx, "values are in files", func() bool {
 		v := s.driver.View()
 		defer v.Release()
 		return v.InFile([]byte("150"))
@@ -60,7 +60,7 @@ func TestClose_LetsABackupReadItsValues(t *testing.T) {
 		_, err = backup.Recv()
 	}
 	go s.Close(ctx)
-	doortest.Until(t, ctx, "the door closes", func() bool {
+	apitest.Until(t, ctx, "the API server closes", func() bool {
 		probe, err := net.Dial("tcp", address)
 		return err != nil || probe.Close() != nil
 	})

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
 )
@@ -32,7 +32,7 @@ func (s *Server) openTLS() (err error) {
 // believe that they are secured.
 func (s *Server) warnUnusedTLS(key string, c *tls.Config, urls []url.URL) {
 	for _, u := range urls {
-		if listen.Secure(u) {
+		if listen.RequiresTLS(u) {
 			continue
 		}
 		if c.CertFile != "" || c.KeyFile != "" {

@@ -16,7 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // spanCollector takes what members send.
@@ -68,7 +69,7 @@ func newCollector(t *testing.T) (*spanCollector, string) {
 // A client's trace goes on in the member that it asks, and in all others, which tell how long their disks took. What no client traces is not traced.
 func TestTracing_MembersTellOfOneWriteInOneTrace(t *testing.T) {
 	c, address := newCollector(t)
-	servers := startThree(t, func(c *Config) { c.Tracing.Address, c.Tracing.Service = address, "store" })
+	servers := startThree(t, func(c *config.Member) { c.Tracing.Address, c.Tracing.Service = address, "store" })
 	const id, parent = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()

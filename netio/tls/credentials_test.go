@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/port"
 )
@@ -165,7 +165,7 @@ func TestCredentials_WhoeverBreaksARuleIsRefused(t *testing.T) {
 			here, there := net.Pipe()
 			defer here.Close()
 			defer there.Close()
-			NewRejections(log, "peer").Note(tls.Server(here, &tls.Config{}), served)
+			NewRejections(log, "peer").Log(tls.Server(here, &tls.Config{}), served)
 			lines := log.take()
 			if len(lines) != 1 || !strings.Contains(lines[0], "rejected connection on peer endpoint remote-addr pipe") ||
 				!strings.Contains(lines[0], fmt.Sprintf("subject %v issuer %v error", c.client.Cert.Subject, c.client.Cert.Issuer)) {
@@ -252,7 +252,7 @@ func TestCredentials_FilesAreExchangedWhileTheyAreInUse(t *testing.T) {
 		use(second)
 		trust(young)
 		young.Revoke(c.CRLFile)
-		step("after "+filepath.Base(file)+" was mended", as(s), true)
+		step("after "+filepath.Base(file)+" was repaired", as(s), true)
 		log.take()
 	}
 	young.Revoke(c.CRLFile, second)
@@ -291,7 +291,7 @@ func TestRejections_LookingWhetherThePortIsOpenIsNoWarning(t *testing.T) {
 	log := &logbook{}
 	r := NewRejections(log, "client")
 	for _, err := range []error{io.EOF, io.EOF, errors.New("a"), errors.New("a")} {
-		r.Note(tls.Server(here, &tls.Config{}), err)
+		r.Log(tls.Server(here, &tls.Config{}), err)
 	}
 	lines := log.take()
 	if len(lines) != 3 || !strings.HasPrefix(lines[1], fmt.Sprint(port.Debug, " ")) || !strings.HasPrefix(lines[2], fmt.Sprint(port.Warn, " ")) {
@@ -418,7 +418,7 @@ func TestClient_SaysWhoseCertificateHasExpiredAndNotWhatTimeItIs(t *testing.T) {
 	var said []string
 	for range 2 {
 		_, dialled := meet(t, s, as(s))
-		if got := fmt.Sprint(Refused(dialled)...); dialled == nil || got != "subject CN=server issuer CN=a" && got != "subjectCN=serverissuerCN=a" {
+		if got := fmt.Sprint(RejectionFields(dialled)...); dialled == nil || got != "subject CN=server issuer CN=a" && got != "subjectCN=serverissuerCN=a" {
 			t.Fatalf("%v, refused %q", dialled, got)
 		}
 		said = append(said, dialled.Error())

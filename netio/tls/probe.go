@@ -6,9 +6,9 @@ import (
 	"net"
 )
 
-// Answers reports whether the server behind c speaks TLS: it presents a certificate, valid or not.
+// SpeaksTLS reports whether the server behind c speaks TLS: it presents a certificate, valid or not.
 // It is for diagnosing a failed connection; c must not be used afterwards.
-func Answers(c net.Conn) bool {
+func SpeaksTLS(c net.Conn) bool {
 	err := tls.Client(c, &tls.Config{ServerName: "localhost"}).Handshake()
 	return err == nil || errors.As(err, new(*tls.CertificateVerificationError))
 }

@@ -17,17 +17,17 @@ const rejectionLogInterval = time.Second
 type Rejections struct {
 	log     port.Logger
 	message string
-	limiter *logging.Rarely
+	limiter *logging.RateLimiter
 }
 
 // NewRejections returns a Rejections for the named endpoint.
 func NewRejections(log port.Logger, endpoint string) *Rejections {
-	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", limiter: logging.NewRarely(rejectionLogInterval)}
+	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", limiter: logging.NewRateLimiter(rejectionLogInterval)}
 }
 
-// Note logs a failed handshake. Any remote party can cause one, so similar lines are rate-limited.
-func (r *Rejections) Note(c *Conn, err error) {
-	kv := []any{"remote-addr", c.RemoteAddr(), "server-name", logging.Clip(c.ConnectionState().ServerName)}
+// Log logs a failed handshake. Any remote party can cause one, so similar lines are rate-limited.
+func (r *Rejections) Log(c *Conn, err error) {
+	kv := []any{"remote-addr", c.RemoteAddr(), "server-name", logging.Truncate(c.ConnectionState().ServerName)}
 	if errors.Is(err, io.EOF) {
 		// A connection that closes without sending data is only a port probe.
 		r.log.Log(port.Debug, r.message, append(kv, "error", err)...)
@@ -37,20 +37,20 @@ func (r *Rejections) Note(c *Conn, err error) {
 	if !ok {
 		return
 	}
-	kv = append(append(kv, Refused(err)...), "error", stableError(err))
+	kv = append(append(kv, RejectionFields(err)...), "error", stableError(err))
 	if suppressed > 0 {
 		kv = append(kv, "left-out", suppressed)
 	}
 	r.log.Log(port.Warn, r.message, kv...)
 }
 
-// Refused returns log fields that identify the rejected certificate, if err is a verification
+// RejectionFields returns log fields that identify the rejected certificate, if err is a verification
 // error.
-func Refused(err error) []any {
+func RejectionFields(err error) []any {
 	var verifyErr *tls.CertificateVerificationError
 	if !errors.As(err, &verifyErr) || len(verifyErr.UnverifiedCertificates) == 0 {
 		return nil
 	}
 	c := verifyErr.UnverifiedCertificates[0]
-	return []any{"subject", logging.Clip(c.Subject.String()), "issuer", logging.Clip(c.Issuer.String())}
+	return []any{"subject", logging.Truncate(c.Subject.String()), "issuer", logging.Truncate(c.Issuer.String())}
 }

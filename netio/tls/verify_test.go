@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // book is a resolver that knows some hosts by their names, and some addresses.

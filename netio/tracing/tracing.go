@@ -29,7 +29,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/logging"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Config configures the export of spans.
@@ -68,7 +68,7 @@ func New(c Config) (*Tracer, error) {
 		attrs = append(attrs, attribute.String("service.instance.id", c.Instance))
 	}
 	provider := sdk.NewTracerProvider(
-		sdk.WithBatcher(&exporter{SpanExporter: client, log: c.Logger, address: c.Address, limiter: logging.NewRarely(exportLogInterval)}),
+		sdk.WithBatcher(&exporter{SpanExporter: client, log: c.Logger, address: c.Address, limiter: logging.NewRateLimiter(exportLogInterval)}),
 		sdk.WithResource(resource.NewSchemaless(attrs...)),
 		sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(float64(c.PerMillion)/1e6))),
 		sdk.WithIDGenerator(idGenerator{}),
@@ -94,7 +94,7 @@ type exporter struct {
 	sdk.SpanExporter
 	log     *zap.Logger
 	address string
-	limiter *logging.Rarely
+	limiter *logging.RateLimiter
 }
 
 // ExportSpans implements sdk.SpanExporter.
@@ -130,9 +130,9 @@ func (t *Tracer) Begin(ctx context.Context, method string, start time.Time) *Req
 }
 
 // ID returns the trace id for the Raft log, or zero if there is none.
-func (r *Request) ID() (id statemachine.TraceID) {
+func (r *Request) ID() (id logentry.TraceID) {
 	if r != nil {
-		id = statemachine.TraceID(r.span.SpanContext().TraceID())
+		id = logentry.TraceID(r.span.SpanContext().TraceID())
 	}
 	return id
 }
@@ -164,7 +164,7 @@ func (r *Request) End(end time.Time, err error) {
 }
 
 // Entry records this member's sync and apply spans for a Raft entry.
-func (t *Tracer) Entry(id statemachine.TraceID, index uint64, written, durable, committed, applied time.Time) {
+func (t *Tracer) Entry(id logentry.TraceID, index uint64, written, durable, committed, applied time.Time) {
 	ctx := trace.ContextWithRemoteSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID(id), SpanID: raftSpanID(id, index), TraceFlags: trace.FlagsSampled, Remote: true,
 	}))
@@ -181,7 +181,7 @@ func (t *Tracer) recordSpan(ctx context.Context, name string, start, end time.Ti
 }
 
 // raftSpanID returns the id of an entry's "raft" span. It is the same on every member.
-func raftSpanID(id statemachine.TraceID, index uint64) (span trace.SpanID) {
+func raftSpanID(id logentry.TraceID, index uint64) (span trace.SpanID) {
 	binary.BigEndian.PutUint64(span[:], binary.BigEndian.Uint64(id[8:])^index)
 	if !span.IsValid() {
 		span[0] = 1

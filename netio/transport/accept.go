@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/tls"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // acceptRetryDelay is the delay after an Accept error, such as too many open files.
@@ -61,7 +61,7 @@ func (t *Transport) handleConn(pc *pendingConn, tlsConn *tls.Conn) {
 		pc = t.acceptTLS(pc, tlsConn)
 	}
 	var p *peer
-	var hello links.Greeting
+	var hello links.Handshake
 	if pc != nil {
 		p, hello = t.identify(pc)
 	}
@@ -76,7 +76,7 @@ func (t *Transport) handleConn(pc *pendingConn, tlsConn *tls.Conn) {
 func (t *Transport) acceptTLS(pc *pendingConn, tlsConn *tls.Conn) *pendingConn {
 	if err := t.handshakeTLS(pc, tlsConn); err != nil {
 		if !t.tlsHandshakes.leave(pc) && t.closing.Err() == nil {
-			t.tlsRejections.Note(tlsConn, err)
+			t.tlsRejections.Log(tlsConn, err)
 		}
 		return nil
 	}
@@ -91,7 +91,7 @@ func (t *Transport) acceptTLS(pc *pendingConn, tlsConn *tls.Conn) *pendingConn {
 
 // identify runs the peer handshake, and logs a rejection. It returns nil if the dialer is not an
 // accepted peer.
-func (t *Transport) identify(pc *pendingConn) (*peer, links.Greeting) {
+func (t *Transport) identify(pc *pendingConn) (*peer, links.Handshake) {
 	p, hello, err := t.acceptHandshake(pc.Conn)
 	evicted := t.peerHandshakes.leave(pc)
 	// A connection that closes without data is a port check, which is not logged.
@@ -124,7 +124,7 @@ func (t *Transport) logEviction(pc *pendingConn) {
 
 // acceptHandshake reads a handshake request, and responds. It returns the peer, or nil if the
 // connection must be closed.
-func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, err error) {
+func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Handshake, err error) {
 	if err := conn.SetDeadline(time.Now().Add(t.config.DialTimeout)); err != nil {
 		return nil, g, err
 	}
@@ -132,7 +132,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 	if _, err := io.ReadFull(conn, prefix); err != nil {
 		return nil, g, err
 	}
-	if t.config.Pages != nil && isHTTPRequest(prefix) {
+	if t.config.HTTPHandler != nil && isHTTPRequest(prefix) {
 		return nil, g, t.serveHTTP(conn, prefix)
 	}
 	if g, err = readHandshake(io.MultiReader(bytes.NewReader(prefix), conn)); err != nil {
@@ -150,17 +150,17 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 		return nil, g, fmt.Errorf("send handshake response: %w", err)
 	}
 	switch verdict {
-	case links.AboutUs:
-		return nil, g, writePayload(conn, t.config.AboutUs())
-	case links.ReplaceMe:
+	case links.MemberListRequest:
+		return nil, g, writePayload(conn, t.config.MemberListRequest())
+	case links.ReplacementRequest:
 		return nil, g, t.handleReplace(conn, g)
-	case links.WhereAreYou:
+	case links.URLsRequested:
 		if p, err = t.addUnlistedPeer(conn, g); err != nil {
 			return nil, g, err
 		}
-		verdict = links.Welcome
+		verdict = links.Accepted
 	}
-	if verdict != links.Welcome {
+	if verdict != links.Accepted {
 		return nil, g, &rejectedPeerError{from: g.From, cluster: g.Cluster, verdict: verdict}
 	}
 	if err := conn.SetDeadline(time.Time{}); err != nil {
@@ -170,7 +170,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Greeting, e
 }
 
 // serveInbound registers an inbound connection, and reads from it until it closes.
-func (p *peer) serveInbound(conn net.Conn, g links.Greeting) {
+func (p *peer) serveInbound(conn net.Conn, g links.Handshake) {
 	c := newConnection(conn, g)
 	register := func() links.Conn { return p.link.Accepted(p.t.instant(), c.id, c.duplex) }
 	err := p.addConn(c, register)

@@ -7,9 +7,8 @@ import (
 	"net"
 	"net/url"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
-	"github.com/detcd/detcd/netio/unixsocket"
 )
 
 // address is a parsed peer URL.
@@ -109,7 +108,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 
 func (a address) listen(options listen.Options) (net.Listener, error) {
 	if a.network == "unix" {
-		return unixsocket.Listen(a.address)
+		return listen.UnixSocket(a.address)
 	}
 	return listen.Open(url.URL{Scheme: "http", Host: a.address}, options)
 }

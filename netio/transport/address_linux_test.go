@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 )
 
 // On Linux the loopback interface has all of 127.0.0.0/8.

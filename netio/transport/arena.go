@@ -1,7 +1,7 @@
 package transport
 
 import (
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // The arena of a peer doubles from minArenaBytes while messages do not fit. The maximum holds two

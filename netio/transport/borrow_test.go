@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
-	"github.com/detcd/detcd/node/frame"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // bothWays waits until messages go both ways between a and b, which a can't dial.
@@ -30,9 +30,9 @@ func bothWays(t *testing.T, a, b *station) {
 	})
 	eventually(t, "both to see each other", func() bool {
 		s, _ := a.Peer(2)
-		return s.Active() && s.Borrows && s.RTT > 0 && a.ConnectedFor(2) > 0 && b.ConnectedFor(1) > 0
+		return s.Active() && s.UsesInbound && s.RTT > 0 && a.ConnectedFor(2) > 0 && b.ConnectedFor(1) > 0
 	})
-	if s, _ := b.Peer(1); s.Borrows {
+	if s, _ := b.Peer(1); s.UsesInbound {
 		t.Error("the one who can dial is said to borrow")
 	}
 }
@@ -69,7 +69,7 @@ func TestTransport_BorrowsThePeersConnection(t *testing.T) {
 			}
 			before, _ := a.Peer(2)
 			a.SetPeers([]port.Peer{{ID: 2, URLs: []string{b.url}}})
-			eventually(t, "a connection of its own", func() bool { s, _ := a.Peer(2); return !s.Borrows })
+			eventually(t, "a connection of its own", func() bool { s, _ := a.Peer(2); return !s.UsesInbound })
 			reach(t, a, b, 2, "over its own")
 			reach(t, b, a, 1, "back")
 			if after, _ := a.Peer(2); after.ConnectedSince != before.ConnectedSince {
@@ -137,7 +137,7 @@ func TestTransport_SendsNothingOverAnOlderPeersConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := conn.Write(encodeHandshake(links.Greeting{Version: links.DuplexVersion - 1, Oldest: 1, Cluster: testCluster, From: 2, To: 1})); err != nil {
+	if _, err := conn.Write(encodeHandshake(links.Handshake{Version: links.DuplexVersion - 1, Oldest: 1, Cluster: testCluster, From: 2, To: 1})); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := readHandshake(conn); err != nil {

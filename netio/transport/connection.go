@@ -8,10 +8,10 @@ import (
 	"net"
 	"time"
 
-	"github.com/detcd/detcd/interleave/sync"
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/frame"
-	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/internal/interleave/sync"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/wire/frame"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -43,7 +43,7 @@ type connection struct {
 	pendingPong                  []byte
 }
 
-func newConnection(conn net.Conn, g links.Greeting) *connection {
+func newConnection(conn net.Conn, g links.Handshake) *connection {
 	return &connection{Conn: conn, formats: g.Formats.Reads.Known(), duplex: g.Duplex(), readerDone: make(chan struct{})}
 }
 

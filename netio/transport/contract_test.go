@@ -10,13 +10,13 @@ import (
 )
 
 func TestTransport_Contract(t *testing.T) {
-	porttest.TestNetwork(t, func(t *testing.T, n int) porttest.Stations {
+	porttest.TestNetwork(t, func(t *testing.T, n int) porttest.Endpoints {
 		var all []*station
 		var noise atomic.Bool
 		var lines []string // a station's URL: a line that can be noisy leads there
-		s := porttest.Stations{
-			URLs:  func(id port.MemberID) []string { return []string{lines[id-1]} },
-			Noise: noise.Store,
+		s := porttest.Endpoints{
+			URLs:        func(id port.MemberID) []string { return []string{lines[id-1]} },
+			SetBitFlips: noise.Store,
 			Arrived: func(id port.MemberID) (messages []porttest.Message) {
 				arrived, told := all[id-1].inbox.all(), all[id-1].inbox.told()
 				next := 0

@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/netio/tls"
 )
 

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // dial connects to the peer, and returns its handshake response.
-func (p *peer) dial(url string) (conn net.Conn, g links.Greeting, err error) {
+func (p *peer) dial(url string) (conn net.Conn, g links.Handshake, err error) {
 	ctx, cancel := context.WithTimeout(p.ctx, p.t.config.DialTimeout)
 	defer cancel()
 	if url == "" {
@@ -45,11 +45,11 @@ func classifyDialError(err error) links.Failure {
 		if isConnLost(postConnect.error) {
 			return links.Cut
 		}
-		return links.NoWay // a certificate was rejected, or one side does not use TLS
+		return links.Unreachable // a certificate was rejected, or one side does not use TLS
 	case isConnRefused(err):
-		return links.NobodyListens
+		return links.ConnRefused
 	}
-	return links.NoWay
+	return links.Unreachable
 }
 
 // isConnLost reports whether a connection timed out or closed. TLS alerts do not count: their Op is
@@ -64,7 +64,7 @@ func isConnLost(err error) bool {
 }
 
 // handshake runs the dialer's side of the handshake, and checks that the expected peer responds.
-func (p *peer) handshake(ctx context.Context, conn net.Conn) (g links.Greeting, err error) {
+func (p *peer) handshake(ctx context.Context, conn net.Conn) (g links.Handshake, err error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := conn.SetDeadline(deadline); err != nil {
 			return g, err
@@ -72,17 +72,17 @@ func (p *peer) handshake(ctx context.Context, conn net.Conn) (g links.Greeting, 
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := conn.Write(p.t.handshakeFor(p.id, links.Welcome)); err != nil {
+	if _, err := conn.Write(p.t.handshakeFor(p.id, links.Accepted)); err != nil {
 		return g, &postConnectError{fmt.Errorf("peer handshake: %w", err)}
 	}
 	g, err = readHandshake(conn)
 	switch {
 	case errors.Is(err, errNotPeerProtocol):
-		return g, &links.Refusal{Text: "peer handshake: " + err.Error(), Why: links.SomebodyElse}
+		return g, &links.Refusal{Text: "peer handshake: " + err.Error(), Why: links.OtherMember}
 	case err != nil:
 		return g, &postConnectError{fmt.Errorf("peer handshake: %w", err)}
 	}
-	known, err := p.t.self.Answered(p.id, g, *p.t.formats.Load())
+	known, err := p.t.self.CheckResponse(p.id, g, *p.t.formats.Load())
 	if known {
 		p.t.notifyFormats(g)
 	}
@@ -92,7 +92,7 @@ func (p *peer) handshake(ctx context.Context, conn net.Conn) (g links.Greeting, 
 	if err != nil {
 		return g, err
 	}
-	if g.Verdict == links.WhereAreYou {
+	if g.Verdict == links.URLsRequested {
 		if err := writePayload(conn, []byte(strings.Join(p.t.config.URLs, "\n"))); err != nil {
 			return g, &postConnectError{fmt.Errorf("peer handshake: %w", err)}
 		}

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 func TestFailure_TellsACutFromNoWay(t *testing.T) {
@@ -24,20 +24,20 @@ func TestFailure_TellsACutFromNoWay(t *testing.T) {
 		err  error
 		want links.Failure
 	}{
-		{op("dial", syscall.ECONNREFUSED), links.NobodyListens},
-		{op("dial", errWSAConnRefused), links.NobodyListens},
-		{op("dial", syscall.EHOSTUNREACH), links.NoWay},
-		{op("dial", context.DeadlineExceeded), links.NoWay}, // no answer to the connect
-		{errNoTLS, links.NoWay},
+		{op("dial", syscall.ECONNREFUSED), links.ConnRefused},
+		{op("dial", errWSAConnRefused), links.ConnRefused},
+		{op("dial", syscall.EHOSTUNREACH), links.Unreachable},
+		{op("dial", context.DeadlineExceeded), links.Unreachable}, // no answer to the connect
+		{errNoTLS, links.Unreachable},
 		{stood(io.EOF), links.Cut},
 		{stood(op("read", syscall.ECONNRESET)), links.Cut},
 		{stood(op("read", syscall.Errno(10054))), links.Cut}, // the same on Windows
 		{stood(op("write", syscall.EPIPE)), links.Cut},
 		{stood(context.DeadlineExceeded), links.Cut}, // silence during the TLS handshake
-		{stood(op("remote error", errors.New("tls: bad certificate"))), links.NoWay},
-		{stood(&cryptotls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}), links.NoWay},
-		{stood(cryptotls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}), links.NoWay},
-		{&links.Refusal{Text: "somebody else", Why: links.SomebodyElse}, links.SomebodyElse},
+		{stood(op("remote error", errors.New("tls: bad certificate"))), links.Unreachable},
+		{stood(&cryptotls.CertificateVerificationError{Err: x509.UnknownAuthorityError{}}), links.Unreachable},
+		{stood(cryptotls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"}), links.Unreachable},
+		{&links.Refusal{Text: "somebody else", Why: links.OtherMember}, links.OtherMember},
 	} {
 		if got := classifyDialError(c.err); got != c.want {
 			t.Errorf("%v: %d, want %d", c.err, got, c.want)

@@ -1,9 +1,9 @@
 package transport
 
 import (
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/frame"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
 )
 
 // maxDirectBytes is the size limit of a message for sendDirectly.

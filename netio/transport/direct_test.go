@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
 )
 
 // TestDirect_KeepsTheStreamWhole has messages written by their senders and by the writer in turns, with a kernel that takes only part of

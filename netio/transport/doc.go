@@ -12,7 +12,7 @@
 //
 // # Handshake
 //
-// Both sides first send a links.Greeting, starting with the dialer. Numbers are little-endian:
+// Both sides first send a links.Handshake, starting with the dialer. Numbers are little-endian:
 //
 //	0       8         10       12        13      14      15      16        24     32   40       44
 //	| magic | version | oldest | verdict | reads | up to | needs | cluster | from | to | origin | crc |
@@ -33,11 +33,11 @@
 //
 // Three verdicts are followed by payloads, encoded as uint32 length | data:
 //
-//   - WhereAreYou: the listener does not know the dialer, which then sends its peer URLs. So a
+//   - URLsRequested: the listener does not know the dialer, which then sends its peer URLs. So a
 //     member that was down while others were added can hear from the new leader.
-//   - AboutUs: the dialer sent zero member and cluster ids. The listener sends the member list, and
+//   - MemberListRequest: the dialer sent zero member and cluster ids. The listener sends the member list, and
 //     closes the connection.
-//   - ReplaceMe: a dialer that has lost its data sends this verdict, and the listener echoes it.
+//   - ReplacementRequest: a dialer that has lost its data sends this verdict, and the listener echoes it.
 //     The dialer then sends its request, and the listener sends the result.
 //
 // # Frames

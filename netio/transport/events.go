@@ -55,7 +55,7 @@ func (p *peer) connectedEvent(c *connection) peerEvent {
 func (p *peer) dialFailedEvent(url string, err error) peerEvent {
 	// The peer has an inbound connection here, but it carries no messages to the peer: the peer's
 	// build is not duplex, or the outbound connection was cut.
-	dropping := p.link.Calls() && p.out == nil
+	dropping := p.link.HasInbound() && p.out == nil
 	text := fmt.Sprint(withoutSource(err), dropping)
 	changed := p.logged.failures[url] != text
 	if p.logged.failures == nil || len(p.logged.failures) > 100 {
@@ -77,7 +77,7 @@ func (p *peer) dialFailedEvent(url string, err error) peerEvent {
 // borrowEvent returns an event if messages have just switched to an inbound connection. p.mu must
 // be held.
 func (p *peer) borrowEvent() (event peerEvent) {
-	if borrowing := p.link.Borrows(); borrowing != p.logged.borrowing {
+	if borrowing := p.link.SendsOnInbound(); borrowing != p.logged.borrowing {
 		p.logged.borrowing = borrowing
 		if borrowing && p.logged.err != nil {
 			return peerEvent{level: port.Warn, text: "cannot dial peer; sending messages over its " +
@@ -88,7 +88,7 @@ func (p *peer) borrowEvent() (event peerEvent) {
 }
 
 func (p *peer) failureAttrs() []any {
-	return append(append([]any{"url", p.logged.url}, tls.Refused(p.logged.err)...), "error", p.logged.err)
+	return append(append([]any{"url", p.logged.url}, tls.RejectionFields(p.logged.err)...), "error", p.logged.err)
 }
 
 // disconnectedEvent returns the event for a closed connection. p.mu must be held.
@@ -97,10 +97,10 @@ func (p *peer) disconnectedEvent(c *connection, cause error) (event peerEvent) {
 	case c.redundant:
 	case c.url != "":
 		event = peerEvent{level: port.Warn, text: "lost the connection to a peer", attrs: []any{"error", cause}}
-	case !p.link.Calls():
+	case !p.link.HasInbound():
 		event = peerEvent{text: "inbound peer connection closed", attrs: []any{"reason", cause}}
 	}
-	p.logged.borrowing = p.link.Borrows()
+	p.logged.borrowing = p.link.SendsOnInbound()
 	event.gone = p.link.Gone()
 	return event
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -28,8 +28,8 @@ func TestTransport_RefusesAGuestThatDoesNotReadWhatIsNeeded(t *testing.T) {
 	}{
 		{"detcd 0.1.0, which has no word for it", port.Formats{}, links.WrongVersion},
 		{"an older build", saying(1, 1), links.WrongFormat},
-		{"the same build, in a cluster that was not raised yet", saying(2, 1), links.Welcome},
-		{"a newer build", port.Formats{Reads: format.Range{Oldest: 2, Newest: 3}, Needs: 2}, links.Welcome},
+		{"the same build, in a cluster that was not raised yet", saying(2, 1), links.Accepted},
+		{"a newer build", port.Formats{Reads: format.Range{Oldest: 2, Newest: 3}, Needs: 2}, links.Accepted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			host := open(t, 1, nil)
@@ -40,7 +40,7 @@ func TestTransport_RefusesAGuestThatDoesNotReadWhatIsNeeded(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			g := links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Formats: c.guest, Cluster: testCluster, From: 2, To: 1}
+			g := links.Handshake{Version: links.Protocol, Oldest: links.ProtocolOldest, Formats: c.guest, Cluster: testCluster, From: 2, To: 1}
 			if _, err := conn.Write(encodeHandshake(g)); err != nil {
 				t.Fatal(err)
 			}
@@ -51,7 +51,7 @@ func TestTransport_RefusesAGuestThatDoesNotReadWhatIsNeeded(t *testing.T) {
 			if got := host.inbox.told(); !slices.Equal(got, []told{{2, c.guest}}) {
 				t.Errorf("the host was told %+v, want %+v", got, c.guest)
 			}
-			if c.want == links.Welcome {
+			if c.want == links.Accepted {
 				return
 			}
 			if n, err := conn.Read(make([]byte, 1)); n != 0 || err == nil {
@@ -73,7 +73,7 @@ func TestTransport_SendsNothingToAHostThatDoesNotReadWhatIsNeeded(t *testing.T) 
 	s.SetFormats(saying(2, 2))
 	s.SetPeers([]port.Peer{{ID: 2, URLs: []string{"http://" + l.Addr().String()}}})
 	s.Send(2, port.Urgent, []byte("secret"))
-	// answer accepts a connection and returns what comes on it after the greetings.
+	// answer accepts a connection and returns what comes on it after the handshakes.
 	answer := func(formats port.Formats, verdict links.Verdict) (byte, error) {
 		t.Helper()
 		conn, err := l.Accept()
@@ -83,9 +83,9 @@ func TestTransport_SendsNothingToAHostThatDoesNotReadWhatIsNeeded(t *testing.T) 
 		defer conn.Close()
 		g, err := readHandshake(conn)
 		if err != nil || g.Formats != saying(2, 2) {
-			t.Fatalf("greeted with %+v, error %v", g, err)
+			t.Fatalf("handshake %+v, error %v", g, err)
 		}
-		host := links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: verdict, Formats: formats, Cluster: testCluster, From: 2, To: 1}
+		host := links.Handshake{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: verdict, Formats: formats, Cluster: testCluster, From: 2, To: 1}
 		if _, err := conn.Write(encodeHandshake(host)); err != nil {
 			t.Fatal(err)
 		}
@@ -94,14 +94,14 @@ func TestTransport_SendsNothingToAHostThatDoesNotReadWhatIsNeeded(t *testing.T) 
 		return b[0], err
 	}
 	for _, formats := range []port.Formats{{}, saying(1, 1)} {
-		if _, err := answer(formats, links.Welcome); !errors.Is(err, io.EOF) {
+		if _, err := answer(formats, links.Accepted); !errors.Is(err, io.EOF) {
 			t.Errorf("a host that says %+v is sent something, or the connection broke: %v", formats, err)
 		}
 	}
 	if _, err := answer(saying(3, 3), links.WrongFormat); !errors.Is(err, io.EOF) {
 		t.Errorf("a host that refuses is sent something, or the connection broke: %v", err)
 	}
-	if _, err := answer(saying(2, 1), links.Welcome); err != nil {
+	if _, err := answer(saying(2, 1), links.Accepted); err != nil {
 		t.Errorf("a host that reads what is needed is sent nothing: %v", err)
 	}
 	want := []told{{2, port.Formats{}}, {2, saying(1, 1)}, {2, saying(3, 3)}, {2, saying(2, 1)}}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/detcd/detcd/node/frame"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // wire returns the frames of messages as one peer would write them.
@@ -63,8 +63,8 @@ func TestFrames_UrgentOvertakes(t *testing.T) {
 	}
 }
 
-func FuzzGreeting(f *testing.F) {
-	f.Add(encodeHandshake(links.Greeting{Version: 1, Oldest: 1, Cluster: 2, From: 3, To: 4}))
+func FuzzHandshake(f *testing.F) {
+	f.Add(encodeHandshake(links.Handshake{Version: 1, Oldest: 1, Cluster: 2, From: 3, To: 4}))
 	f.Add([]byte(handshakeMagic))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		g, err := readHandshake(bytes.NewReader(b))
@@ -78,8 +78,8 @@ func FuzzGreeting(f *testing.F) {
 	})
 }
 
-func TestGreeting_DamageIsSeen(t *testing.T) {
-	whole := encodeHandshake(links.Greeting{Version: 3, Oldest: 2, Verdict: links.WrongTarget, Cluster: 1 << 60, From: 7, To: 9})
+func TestHandshake_DamageIsSeen(t *testing.T) {
+	whole := encodeHandshake(links.Handshake{Version: 3, Oldest: 2, Verdict: links.WrongTarget, Cluster: 1 << 60, From: 7, To: 9})
 	if len(whole) != handshakeBytes {
 		t.Fatalf("%d bytes, want %d", len(whole), handshakeBytes)
 	}

@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 	"io"
 
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -19,7 +19,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func encodeHandshake(g links.Greeting) []byte {
+func encodeHandshake(g links.Handshake) []byte {
 	b := make([]byte, 0, handshakeBytes)
 	b = append(b, handshakeMagic...)
 	b = binary.LittleEndian.AppendUint16(b, g.Version)
@@ -36,14 +36,14 @@ func encodeHandshake(g links.Greeting) []byte {
 // scan or another protocol.
 var errNotPeerProtocol = errors.New("the remote end does not speak detcd's peer protocol")
 
-func decodeHandshake(b []byte) (links.Greeting, error) {
+func decodeHandshake(b []byte) (links.Handshake, error) {
 	if len(b) != handshakeBytes || string(b[:len(handshakeMagic)]) != handshakeMagic {
-		return links.Greeting{}, errNotPeerProtocol
+		return links.Handshake{}, errNotPeerProtocol
 	}
 	if binary.LittleEndian.Uint32(b[44:]) != crc32.Checksum(b[:44], castagnoli) {
-		return links.Greeting{}, errors.New("corrupt handshake message")
+		return links.Handshake{}, errors.New("corrupt handshake message")
 	}
-	return links.Greeting{
+	return links.Handshake{
 		Version: binary.LittleEndian.Uint16(b[8:]),
 		Oldest:  binary.LittleEndian.Uint16(b[10:]),
 		Verdict: links.Verdict(b[12]),
@@ -60,16 +60,16 @@ func decodeHandshake(b []byte) (links.Greeting, error) {
 
 // readHandshake reads the magic first, so that it does not wait for more bytes from a protocol with
 // a shorter first message.
-func readHandshake(r io.Reader) (links.Greeting, error) {
+func readHandshake(r io.Reader) (links.Handshake, error) {
 	b := make([]byte, handshakeBytes)
 	if _, err := io.ReadFull(r, b[:len(handshakeMagic)]); err != nil {
-		return links.Greeting{}, err
+		return links.Handshake{}, err
 	}
 	if string(b[:len(handshakeMagic)]) != handshakeMagic {
-		return links.Greeting{}, errNotPeerProtocol
+		return links.Handshake{}, errNotPeerProtocol
 	}
 	if _, err := io.ReadFull(r, b[len(handshakeMagic):]); err != nil {
-		return links.Greeting{}, err
+		return links.Handshake{}, err
 	}
 	return decodeHandshake(b)
 }

@@ -33,7 +33,7 @@ func (t *Transport) serveHTTP(conn net.Conn, prefix []byte) error {
 	}
 	r.RemoteAddr = conn.RemoteAddr().String()
 	w := &responseBuffer{header: http.Header{}}
-	t.config.Pages.ServeHTTP(w, r)
+	t.config.HTTPHandler.ServeHTTP(w, r)
 	w.header.Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	response := http.Response{StatusCode: max(w.code, http.StatusOK), ProtoMajor: 1, ProtoMinor: 1, Request: r, Header: w.header, ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body), Close: true}
 	if err := response.Write(conn); err != nil {
@@ -46,9 +46,9 @@ func (t *Transport) serveHTTP(conn net.Conn, prefix []byte) error {
 	return nil
 }
 
-// AskForPage sends an HTTP request to the member at a peer URL, ignoring the request's host. It
+// PeerRoundTrip sends an HTTP request to the member at a peer URL, ignoring the request's host. It
 // dials like any peer connection.
-func (t *Transport) AskForPage(url string, r *http.Request) (*http.Response, error) {
+func (t *Transport) PeerRoundTrip(url string, r *http.Request) (*http.Response, error) {
 	dial := func(context.Context, string, string) (net.Conn, error) { return t.dial(r.Context(), url) }
 	return (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 }

@@ -36,7 +36,7 @@ func TestTransport_AnswersForPages(t *testing.T) {
 		if strings.HasPrefix(url, "http:") {
 			serve = nil
 		}
-		host := openOn(t, 1, url, serve, func(c *Config) { c.Pages, c.TLS, c.Newcomers = pages, own, 2 })
+		host := openOn(t, 1, url, serve, func(c *Config) { c.HTTPHandler, c.TLS, c.MaxPendingConns = pages, own, 2 })
 		host.SetPeers([]port.Peer{{ID: 2, URLs: []string{nowhere}}})
 		client := &http.Client{Transport: &http.Transport{ForceAttemptHTTP2: true,
 			TLSClientConfig: &cryptotls.Config{InsecureSkipVerify: true, Certificates: []cryptotls.Certificate{certificate}}}}
@@ -74,10 +74,10 @@ func TestTransport_AnswersForPages(t *testing.T) {
 	}
 }
 
-// A request that never ends holds its place for no longer than a greeting may take.
+// A request that never ends holds its place for no longer than a handshake may take.
 func TestTransport_ARequestThatNeverEndsIsGivenUp(t *testing.T) {
 	host := open(t, 1, func(c *Config) {
-		c.Pages, c.DialTimeout = http.NotFoundHandler(), 50*time.Millisecond
+		c.HTTPHandler, c.DialTimeout = http.NotFoundHandler(), 50*time.Millisecond
 	})
 	for _, request := range []string{"GET / HTTP/1.1\r\nHost: x\r\n", "GET / HTTP/1.1\r\nHost: " + strings.Repeat("x", 2*maxHTTPRequestBytes), "GET nonsense\r\n\r\n"} {
 		conn, err := net.Dial("tcp", strings.TrimPrefix(host.url, "http://"))

@@ -15,17 +15,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/interleave"
-	"github.com/detcd/detcd/interleave/explore"
+	"github.com/detcd/detcd/internal/interleave"
+	"github.com/detcd/detcd/internal/interleave/explore"
 	"github.com/detcd/detcd/node/port"
 )
 
 // between is a network of two members in memory, for scenarios.
 type between struct {
 	*explore.Schedule
-	ends  [2]*Transport
-	doors [2]*door
-	got   [2][][]byte // what was delivered to each
+	ends      [2]*Transport
+	listeners [2]*fakeListener
+	got       [2][][]byte // what was delivered to each
 	// opened are all connections that were dialled.
 	opened []*line
 }
@@ -38,18 +38,18 @@ func connect(s *explore.Schedule, room int) *between {
 // connectVia is connect where an attempt of a member to dial may fail.
 func connectVia(s *explore.Schedule, room int, fails func(from int) error) *between {
 	b := &between{Schedule: s}
-	for i := range b.doors {
-		b.doors[i] = &door{incoming: make(chan net.Conn), closed: make(chan struct{})}
+	for i := range b.listeners {
+		b.listeners[i] = &fakeListener{incoming: make(chan net.Conn), closed: make(chan struct{})}
 	}
 	for i := range b.ends {
-		t := New(Config{Self: port.MemberID(i + 1), Cluster: testCluster, Listeners: []net.Listener{b.doors[i]}, Logger: &logbook{}, BackoffMin: time.Millisecond, BackoffMax: 5 * time.Millisecond,
+		t := New(Config{Self: port.MemberID(i + 1), Cluster: testCluster, Listeners: []net.Listener{b.listeners[i]}, Logger: &logbook{}, BackoffMin: time.Millisecond, BackoffMax: 5 * time.Millisecond,
 			PingInterval: 10 * time.Millisecond,
 			Deliver:      func(_ port.MemberID, payload []byte) { b.got[i] = append(b.got[i], payload) }})
 		t.dial = func(ctx context.Context, _ string) (net.Conn, error) {
 			if err := fails(i); err != nil {
 				return nil, err
 			}
-			return b.dial(ctx, b.doors[1-i], room)
+			return b.dial(ctx, b.listeners[1-i], room)
 		}
 		t.newDirectWriter = func(c net.Conn) func([]byte) (int, error) { return c.(*line).writeNow }
 		b.ends[i] = t
@@ -77,7 +77,7 @@ func (b *between) active() {
 	}
 }
 
-func (b *between) dial(ctx context.Context, to *door, room int) (net.Conn, error) {
+func (b *between) dial(ctx context.Context, to *fakeListener, room int) (net.Conn, error) {
 	there, back := newFlow(room), newFlow(room)
 	here := &line{in: back, out: there}
 	select {
@@ -104,15 +104,15 @@ func (b *between) close() {
 	both.Wait()
 }
 
-// door is a listener.
-type door struct {
+// fakeListener is a listener.
+type fakeListener struct {
 	incoming chan net.Conn
 	closed   chan struct{}
 }
 
-func (d *door) Addr() net.Addr { return &net.TCPAddr{} }
-func (d *door) Close() error   { close(d.closed); return nil }
-func (d *door) Accept() (net.Conn, error) {
+func (d *fakeListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (d *fakeListener) Close() error   { close(d.closed); return nil }
+func (d *fakeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.incoming:
 		return c, nil
@@ -309,14 +309,14 @@ func TestInterleave_Replaced(t *testing.T) {
 // connection of its own, while messages are sent. Nothing is lost on the way, nor comes twice.
 func TestInterleave_Borrowed(t *testing.T) {
 	explore.Run(t, 3000, func(s *explore.Schedule) {
-		var mended atomic.Bool
+		var healed atomic.Bool
 		b := connectVia(s, 48+s.Draw(300), func(from int) error {
-			if from == 0 && !mended.Load() {
+			if from == 0 && !healed.Load() {
 				return syscall.ECONNREFUSED
 			}
 			return nil
 		})
-		if p, _ := b.ends[0].Peer(2); !p.Borrows {
+		if p, _ := b.ends[0].Peer(2); !p.UsesInbound {
 			s.Errorf("the first member has a connection of its own")
 		}
 		s.Explore()
@@ -328,7 +328,7 @@ func TestInterleave_Borrowed(t *testing.T) {
 		})
 		if s.Draw(2) == 0 {
 			interleave.Point()
-			mended.Store(true)
+			healed.Store(true)
 			b.ends[0].SetPeers([]port.Peer{{ID: 2, URLs: []string{"http://b:2"}}})
 		}
 		s.Wait()

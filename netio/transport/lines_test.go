@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 

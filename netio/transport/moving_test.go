@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/node/port"
 )
 

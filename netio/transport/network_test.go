@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/door/listen"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/port"
 )
@@ -27,13 +27,13 @@ type inbox struct {
 	changed  chan struct{}
 	messages []arrival
 
-	greetings []told
+	handshakes []told
 }
 
 type arrival struct {
 	from    port.MemberID
 	payload []byte
-	before  int // how many greetings came before it
+	before  int // how many handshakes came before it
 }
 
 // told is what a member was told that another one says of format versions.
@@ -45,15 +45,15 @@ type told struct {
 func (b *inbox) deliver(from port.MemberID, payload []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.messages = append(b.messages, arrival{from, payload, len(b.greetings)})
+	b.messages = append(b.messages, arrival{from, payload, len(b.handshakes)})
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
 
-func (b *inbox) greeted(from port.MemberID, f port.Formats) {
+func (b *inbox) peerConnected(from port.MemberID, f port.Formats) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.greetings = append(b.greetings, told{from, f})
+	b.handshakes = append(b.handshakes, told{from, f})
 }
 
 // all returns what has arrived so far.
@@ -67,7 +67,7 @@ func (b *inbox) all() []arrival {
 func (b *inbox) told() []told {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Clone(b.greetings)
+	return slices.Clone(b.handshakes)
 }
 
 // wait waits until what has arrived satisfies ok.
@@ -144,7 +144,7 @@ func openOn(t *testing.T, id port.MemberID, url string, serve *tls.Credentials, 
 	if a, ok := listeners[0].Addr().(*net.TCPAddr); ok {
 		s.url = url[:strings.Index(url, "127")] + a.String()
 	}
-	c := Config{Self: id, Cluster: testCluster, URLs: []string{s.url}, Listeners: listeners, Deliver: s.inbox.deliver, Greeted: s.inbox.greeted, Logger: s.log,
+	c := Config{Self: id, Cluster: testCluster, URLs: []string{s.url}, Listeners: listeners, Deliver: s.inbox.deliver, PeerConnected: s.inbox.peerConnected, Logger: s.log,
 		PingInterval: 20 * time.Millisecond, BackoffMax: 50 * time.Millisecond}
 	if change != nil {
 		change(&c)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 // noisy has a station be reached through a line on which bits flip for as long as on is set: about one in some thousand bytes, in both directions. It returns the URL of

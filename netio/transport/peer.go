@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/interleave/sync"
-	"github.com/detcd/detcd/node/frame"
-	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/internal/interleave/sync"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // peer holds another member's send queues and connections, and the link that decides which
@@ -51,7 +51,7 @@ type peer struct {
 func newPeer(t *Transport, q port.Peer) *peer {
 	p := &peer{t: t, id: q.ID, writerDone: make(chan struct{}), linkChanged: make(chan struct{}, 1), outChanged: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	c := t.config
-	p.link = links.New(links.Config{BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax, Silence: c.IdleTimeout, Draw: t.randN}, t.instant(), q.ID, slices.Clone(q.URLs))
+	p.link = links.New(links.Config{BackoffMin: c.BackoffMin, BackoffMax: c.BackoffMax, Silence: c.IdleTimeout, Rand: t.randN}, t.instant(), q.ID, slices.Clone(q.URLs))
 	p.ctx, p.cancel = context.WithCancel(t.closing)
 	return p
 }
@@ -164,7 +164,7 @@ func (p *peer) syncWithLink(redundant links.Conn) {
 	if p.out != nil {
 		out = p.out.id
 	}
-	if sendConn := p.link.Sends(); sendConn != out {
+	if sendConn := p.link.SendConn(); sendConn != out {
 		if sendConn == 0 {
 			p.stats.disconnects.Add(1)
 		}
@@ -228,7 +228,7 @@ func (p *peer) dialOnce(url string) {
 	if err == nil {
 		c := newConnection(conn, g)
 		c.url = url
-		register := func() links.Conn { return p.link.Greeted(p.t.instant(), c.id, g.From) }
+		register := func() links.Conn { return p.link.PeerConnected(p.t.instant(), c.id, g.From) }
 		err = p.addConn(c, register)
 		if err == nil {
 			p.t.workers.Go(func() { p.readLoop(c) })
@@ -293,9 +293,9 @@ func (p *peer) closeConn(c *connection, cause error) {
 	}
 	c.closed = true
 	p.conns = slices.DeleteFunc(p.conns, func(o *connection) bool { return o == c })
-	p.link.Ended(p.t.instant(), c.id)
+	p.link.Closed(p.t.instant(), c.id)
 	p.syncWithLink(0)
-	noInbound := !p.link.Calls()
+	noInbound := !p.link.HasInbound()
 	event := p.disconnectedEvent(c, cause)
 	p.mu.Unlock()
 	if noInbound && c.url == "" {

@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/logging"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
-// pendingConns holds the inbound connections in one handshake stage. It wraps a links.Lobby, which
+// pendingConns holds the inbound connections in one handshake stage. It wraps a links.PendingHandshakes, which
 // decides on evictions, for concurrent use.
 type pendingConns struct {
 	now     func() port.Instant
 	onEvict func(*pendingConn)
 
-	mu    sync.Mutex
-	lobby links.Lobby[net.Conn]
+	mu      sync.Mutex
+	pending links.PendingHandshakes[net.Conn]
 }
 
-type pendingConn = links.Newcomer[net.Conn]
+type pendingConn = links.PendingConn[net.Conn]
 
 // enter adds conn, waiting until a slot is free or a connection can be evicted. It returns nil if
 // ctx ends first.
@@ -29,7 +29,7 @@ func (c *pendingConns) enter(ctx context.Context, conn net.Conn) *pendingConn {
 	pc := &pendingConn{Conn: conn, Host: logging.HostOf(conn.RemoteAddr())}
 	for {
 		c.mu.Lock()
-		victim, wait := c.lobby.Enter(c.now(), pc)
+		victim, wait := c.pending.Enter(c.now(), pc)
 		c.mu.Unlock()
 		if wait == 0 {
 			if victim != nil {
@@ -57,7 +57,7 @@ func (c *pendingConns) markTLSStarted(pc *pendingConn) {
 func (c *pendingConns) leave(pc *pendingConn) (evicted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.lobby.Leave(pc)
+	return c.pending.Leave(pc)
 }
 
 // rawConn returns the socket under a TLS connection. Closing the TLS connection itself sends an

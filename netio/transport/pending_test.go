@@ -13,8 +13,9 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Silence holds a place for as long as nobody else wants it, and no longer. (The time that greetings may take is an hour here.) There are few places: handshakes of hundreds
-// at once would take all that a small machine has, and the member would wait for that.
+// Silence holds a place for as long as nobody else wants it, and no longer. (The time that
+// handshakes may take is an hour here.) There are few places: handshakes of hundreds at once would
+// take all that a small machine has, and the member would wait for that.
 func TestTransport_SilentConnectionsKeepNobodyOut(t *testing.T) {
 	const places, silentOnes = 12, 40
 	a := tlstest.NewAuthority(t, "a")
@@ -22,15 +23,17 @@ func TestTransport_SilentConnectionsKeepNobodyOut(t *testing.T) {
 	for _, c := range []struct {
 		name, url string
 		tls       *tls.Credentials
-		// greet: they make their TLS handshake and are silent then.
-		greet bool
+		// completesTLS: they make their TLS handshake and are silent then.
+		completesTLS bool
 	}{
 		{"plain", "http://127.0.0.1:0", nil, false},
 		{"without a handshake", "https://127.0.0.1:0", secure, false},
 		{"after a handshake", "https://127.0.0.1:0", secure, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			host := openOn(t, 1, c.url, c.tls, func(config *Config) { config.TLS, config.DialTimeout, config.Newcomers = c.tls, time.Hour, places })
+			host := openOn(t, 1, c.url, c.tls, func(config *Config) {
+				config.TLS, config.DialTimeout, config.MaxPendingConns = c.tls, time.Hour, places
+			})
 			host.SetPeers([]port.Peer{{ID: 2, URLs: []string{"http://127.0.0.1:1"}}})
 			address := host.url[strings.Index(host.url, "127"):]
 			flood, end := context.WithCancel(t.Context())
@@ -43,7 +46,7 @@ func TestTransport_SilentConnectionsKeepNobodyOut(t *testing.T) {
 						if err != nil {
 							continue
 						}
-						if c.greet {
+						if c.completesTLS {
 							secured, err := c.tls.Client(flood, conn, "127.0.0.1")
 							if err != nil {
 								conn.Close()
@@ -85,7 +88,7 @@ func TestTransport_SilentConnectionsKeepNobodyOut(t *testing.T) {
 			}
 			host.peerHandshakes.mu.Lock()
 			defer host.peerHandshakes.mu.Unlock()
-			if n := host.peerHandshakes.lobby.Len(); n > places {
+			if n := host.peerHandshakes.pending.Len(); n > places {
 				t.Errorf("%d guests", n)
 			}
 		})

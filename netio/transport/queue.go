@@ -1,8 +1,8 @@
 package transport
 
 import (
-	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
 )
 
 const numClasses = int(port.Bulk) + 1

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
 )
 
 // rest takes all whole messages off a queue.

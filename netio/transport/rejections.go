@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/detcd/detcd/netio/logging"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // rejectedPeerError describes a rejected handshake.

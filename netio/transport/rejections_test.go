@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -50,12 +50,12 @@ func TestTransport_RefusesOtherVersions(t *testing.T) {
 	for _, c := range []struct {
 		oldest, newest uint16
 		want           links.Verdict
-	}{{links.Protocol + 1, 7, links.WrongVersion}, {0, 0, links.WrongVersion}, {1, 7, links.Welcome}, {0, 1, links.Welcome}} {
+	}{{links.Protocol + 1, 7, links.WrongVersion}, {0, 0, links.WrongVersion}, {1, 7, links.Accepted}, {0, 1, links.Accepted}} {
 		conn, err := net.Dial("tcp", strings.TrimPrefix(host.url, "http://"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		g := links.Greeting{Version: c.newest, Oldest: c.oldest, Cluster: testCluster, From: 2, To: 1}
+		g := links.Handshake{Version: c.newest, Oldest: c.oldest, Cluster: testCluster, From: 2, To: 1}
 		if _, err := conn.Write(encodeHandshake(g)); err != nil {
 			t.Fatal(err)
 		}
@@ -67,15 +67,15 @@ func TestTransport_RefusesOtherVersions(t *testing.T) {
 	}
 }
 
-// The cluster's format version may grow between a peer's greeting and its first message.
-func TestTransport_APeerOutdatedSinceItsGreetingIsNotHeard(t *testing.T) {
+// The cluster's format version may grow between a peer's handshake and its first message.
+func TestTransport_APeerOutdatedSinceItsHandshakeIsNotHeard(t *testing.T) {
 	host := open(t, 1, nil)
 	host.SetPeers([]port.Peer{{ID: 2, URLs: []string{"http://127.0.0.1:1"}}})
 	host.SetFormats(port.Formats{Reads: format.Range{Oldest: 1, Newest: 2}, Needs: 2})
 	here, there := net.Pipe()
 	defer here.Close()
 	defer there.Close()
-	host.peer(2).serveInbound(here, links.Greeting{Formats: saying(1, 1)})
+	host.peer(2).serveInbound(here, links.Handshake{Formats: saying(1, 1)})
 	if p, _ := host.Peer(2); !p.HeardSince.IsZero() {
 		t.Errorf("heard since %v, though nothing that it says is", p.HeardSince)
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/tls"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // ReplaceTimeoutFor returns the timeout for replacing a member, which takes two membership changes.
@@ -17,14 +17,14 @@ func ReplaceTimeoutFor(electionTimeout time.Duration) time.Duration {
 	return max(20*time.Second, 2*DialTimeoutFor(electionTimeout))
 }
 
-// ErrCantReplace is returned by AskToBeReplaced if the peer's build does not support replacement.
-var ErrCantReplace = errors.New("the peer does not support member replacement; upgrade it to a " +
+// ErrReplaceUnsupported is returned by RequestReplacement if the peer's build does not support replacement.
+var ErrReplaceUnsupported = errors.New("the peer does not support member replacement; upgrade it to a " +
 	"newer build of detcd")
 
-// AskToBeReplaced requests that the member at a peer URL replace old, which has lost its data. The
+// RequestReplacement requests that the member at a peer URL replace old, which has lost its data. The
 // caller is old's own process, before it rejoins the cluster. payload is passed to Config.Replace.
 // A nonempty response is the reason for a refusal. The only timeout is that of ctx.
-func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentials, cluster uint64, old port.MemberID, payload []byte) (response []byte, err error) {
+func RequestReplacement(ctx context.Context, url string, credentials *tls.Credentials, cluster uint64, old port.MemberID, payload []byte) (response []byte, err error) {
 	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentia
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if _, err := conn.Write(encodeHandshake(links.Greeting{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: links.ReplaceMe, Cluster: cluster, From: old})); err != nil {
+	if _, err := conn.Write(encodeHandshake(links.Handshake{Version: links.Protocol, Oldest: links.ProtocolOldest, Verdict: links.ReplacementRequest, Cluster: cluster, From: old})); err != nil {
 		return nil, err
 	}
 	g, err := readHandshake(conn)
@@ -40,9 +40,9 @@ func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentia
 		return nil, err
 	}
 	switch g.Verdict {
-	case links.ReplaceMe:
+	case links.ReplacementRequest:
 	case links.WrongTarget:
-		return nil, ErrCantReplace
+		return nil, ErrReplaceUnsupported
 	default:
 		return nil, fmt.Errorf("refused: %v", g.Verdict)
 	}
@@ -53,7 +53,7 @@ func AskToBeReplaced(ctx context.Context, url string, credentials *tls.Credentia
 }
 
 // handleReplace serves a replacement request.
-func (t *Transport) handleReplace(conn net.Conn, g links.Greeting) error {
+func (t *Transport) handleReplace(conn net.Conn, g links.Handshake) error {
 	payload, err := readPayload(conn)
 	if err != nil {
 		return fmt.Errorf("read the replacement request of member %x: %w", uint64(g.From), err)

@@ -35,9 +35,9 @@ type PeerStatus struct {
 	// ConnectedSince is since when sending has been possible without interruption, or zero if it is
 	// not. HeardSince is the same for receiving.
 	ConnectedSince, HeardSince time.Time
-	// Borrows is set if messages use an inbound connection, because this member cannot dial the
+	// UsesInbound is set if messages use an inbound connection, because this member cannot dial the
 	// peer.
-	Borrows bool
+	UsesInbound bool
 	// OtherCluster is set if the peer is not connected, and a member of another cluster responds at
 	// one of its URLs. Inbound connections do not count, as any process can dial a member.
 	OtherCluster bool
@@ -94,7 +94,7 @@ func (p *peer) status() PeerStatus {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s.URLs, s.Borrows = p.link.URLs(), p.link.Borrows()
+	s.URLs, s.UsesInbound = p.link.URLs(), p.link.SendsOnInbound()
 	if since, ok := p.link.SendsSince(); ok {
 		s.ConnectedSince = p.t.startedAt.Add(time.Duration(since))
 	}

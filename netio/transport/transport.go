@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/interleave/sync"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/sync"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -26,11 +26,11 @@ type Config struct {
 	Listeners []net.Listener
 	// URLs are this member's advertised peer URLs, for peers that do not know it yet.
 	URLs []string
-	// AboutUs returns the member list for Inquire. It may be nil, or return nothing.
-	AboutUs func() []byte
-	// Pages serves HTTP requests on the listeners. If it is nil, such connections are closed.
-	Pages http.Handler
-	// Replace handles a request from AskToBeReplaced, and returns the response. If it is nil,
+	// MemberListRequest returns the member list for Inquire. It may be nil, or return nothing.
+	MemberListRequest func() []byte
+	// HTTPHandler serves HTTP requests on the listeners. If it is nil, such connections are closed.
+	HTTPHandler http.Handler
+	// Replace handles a request from RequestReplacement, and returns the response. If it is nil,
 	// replacement is unsupported.
 	Replace func(ctx context.Context, old port.MemberID, payload []byte) []byte
 	// LocalAddr is the source address for dials. If it is nil, the system chooses one.
@@ -40,9 +40,9 @@ type Config struct {
 	// Deliver receives incoming messages, and owns the payload. It may block to apply backpressure,
 	// but must return once the member has stopped.
 	Deliver func(from port.MemberID, payload []byte)
-	// Greeted, unless nil, receives a peer's format versions at each handshake, before any message
-	// of that connection. It must not call the transport.
-	Greeted func(from port.MemberID, f port.Formats)
+	// PeerConnected, unless nil, receives a peer's format versions at each handshake, before any
+	// message of that connection. It must not call the transport.
+	PeerConnected func(from port.MemberID, f port.Formats)
 	// Gone, unless nil, is called when a peer's process has exited (see links.Link.Gone). It must
 	// not call the transport.
 	Gone func(peer port.MemberID)
@@ -53,9 +53,9 @@ type Config struct {
 	// ObserveRoundTrip, unless nil, receives each ping's round-trip time.
 	ObserveRoundTrip func(peer port.MemberID, rtt time.Duration)
 
-	// Newcomers limits the pending TLS handshakes and, separately, the pending peer handshakes
-	// [128]. Further connections evict the longest silent ones.
-	Newcomers int
+	// MaxPendingConns limits the pending TLS handshakes and, separately, the pending peer
+	// handshakes [128]. Further connections evict the longest silent ones.
+	MaxPendingConns int
 
 	// ElectionTimeout is the member's. Operators raise it on high-latency networks, so the default
 	// timeouts grow with it (see DialTimeoutFor).
@@ -71,7 +71,7 @@ type Config struct {
 	BackoffMin, BackoffMax time.Duration
 }
 
-// defaultMaxPendingConns is the default of Config.Newcomers.
+// defaultMaxPendingConns is the default of Config.MaxPendingConns.
 const defaultMaxPendingConns = 128
 
 // DialTimeoutFor returns the timeout for a dial and its handshake, which take four round trips with
@@ -82,8 +82,8 @@ func DialTimeoutFor(electionTimeout time.Duration) time.Duration {
 
 func (c Config) withDefaults() Config {
 	dial := DialTimeoutFor(c.ElectionTimeout)
-	if c.Newcomers == 0 {
-		c.Newcomers = defaultMaxPendingConns
+	if c.MaxPendingConns == 0 {
+		c.MaxPendingConns = defaultMaxPendingConns
 	}
 	for _, d := range []struct {
 		value *time.Duration
@@ -116,7 +116,7 @@ type Transport struct {
 	workers    sync.WaitGroup // goroutines of peers and connections
 	// These hold the inbound connections in each handshake stage.
 	tlsHandshakes, peerHandshakes pendingConns
-	logLimiter                    *logging.Rarely
+	logLimiter                    *logging.RateLimiter
 	tlsRejections                 *tls.Rejections
 
 	// dial connects to a peer URL. newDirectWriter returns a non-blocking write function, or nil.
@@ -144,17 +144,17 @@ func New(c Config) *Transport {
 	t := &Transport{
 		config:          c.withDefaults(),
 		startedAt:       time.Now(),
-		logLimiter:      logging.NewRarely(logInterval),
+		logLimiter:      logging.NewRateLimiter(logInterval),
 		tlsRejections:   tls.NewRejections(c.Logger, "peer"),
 		peers:           map[port.MemberID]*peer{},
 		dial:            func(ctx context.Context, url string) (net.Conn, error) { return dialFrom(ctx, c.LocalAddr, url, c.TLS) },
 		newDirectWriter: directWriter,
 		randN:           rand.Int64N,
 	}
-	t.self = links.Self{ID: c.Self, Cluster: c.Cluster, Tells: c.AboutUs != nil, Replaces: c.Replace != nil}
+	t.self = links.Self{ID: c.Self, Cluster: c.Cluster, ServesMemberList: c.MemberListRequest != nil, ServesReplacement: c.Replace != nil}
 	t.known = links.NewPeers(t.self)
 	for _, l := range []*pendingConns{&t.tlsHandshakes, &t.peerHandshakes} {
-		l.lobby.Size = t.config.Newcomers
+		l.pending.Size = t.config.MaxPendingConns
 		l.now = t.instant
 		l.onEvict = t.logEviction
 	}
@@ -250,10 +250,10 @@ func (t *Transport) checkReadable(peerFormats format.Range) error {
 	return links.Readable(*t.formats.Load(), peerFormats)
 }
 
-// notifyFormats passes a peer's format versions to Config.Greeted.
-func (t *Transport) notifyFormats(g links.Greeting) {
-	if t.config.Greeted != nil {
-		t.config.Greeted(g.From, g.Formats)
+// notifyFormats passes a peer's format versions to Config.PeerConnected.
+func (t *Transport) notifyFormats(g links.Handshake) {
+	if t.config.PeerConnected != nil {
+		t.config.PeerConnected(g.From, g.Formats)
 	}
 }
 
@@ -264,12 +264,12 @@ func (t *Transport) peer(id port.MemberID) *peer {
 }
 
 // checkHandshake returns the verdict on a handshake, its sender or nil, and whether to pass the
-// sender's format versions to Config.Greeted.
-func (t *Transport) checkHandshake(g links.Greeting) (v links.Verdict, from *peer, shouldNotify bool) {
+// sender's format versions to Config.PeerConnected.
+func (t *Transport) checkHandshake(g links.Handshake) (v links.Verdict, from *peer, shouldNotify bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	v = t.known.Judge(g, *t.formats.Load())
-	return v, t.peers[g.From], t.known.Reports(v)
+	v = t.known.CheckHandshake(g, *t.formats.Load())
+	return v, t.peers[g.From], t.known.ShouldNotify(v)
 }
 
 // Close sends the queued messages of connected peers, until FlushTimeout passes or ctx ends, and
@@ -311,7 +311,7 @@ func (t *Transport) Close(ctx context.Context) error {
 
 // handshakeFor encodes this member's handshake message for a peer.
 func (t *Transport) handshakeFor(to port.MemberID, v links.Verdict) []byte {
-	return encodeHandshake(t.self.Greet(to, v, *t.formats.Load()))
+	return encodeHandshake(t.self.NewHandshake(to, v, *t.formats.Load()))
 }
 
 // now returns the nanoseconds since the transport started, as pings carry them.

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/door/listen"
-	"github.com/detcd/detcd/netio/processtest"
-	"github.com/detcd/detcd/node/frame"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
 )
 
 func TestTransport_CarriesMessagesBetweenAll(t *testing.T) {

@@ -7,20 +7,20 @@ import (
 	"net"
 	"strings"
 
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
-// addUnlistedPeer reads the URLs that follow a WhereAreYou verdict, and adds the peer. See
+// addUnlistedPeer reads the URLs that follow a URLsRequested verdict, and adds the peer. See
 // links.Peers.
-func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, error) {
+func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Handshake) (*peer, error) {
 	payload, err := readPayload(conn)
 	if err != nil {
 		return nil, fmt.Errorf("read the peer URLs of member %x: %w", uint64(g.From), err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed || !t.known.Meet(g.From) {
+	if t.closed || !t.known.AddUnlisted(g.From) {
 		return nil, io.EOF // the peer will redial
 	}
 	if p := t.peers[g.From]; p != nil {
@@ -37,7 +37,7 @@ func (t *Transport) addUnlistedPeer(conn net.Conn, g links.Greeting) (*peer, err
 func (t *Transport) removeUnlistedPeer(p *peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.peers[p.id] == p && t.known.Dismiss(p.id) {
+	if t.peers[p.id] == p && t.known.RemoveUnlisted(p.id) {
 		delete(t.peers, p.id)
 		p.stop()
 	}

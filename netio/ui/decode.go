@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/detcd/detcd/decode"
+	"github.com/detcd/detcd/internal/decode"
 )
 
 // decodeName is the path, under Path, to which the web UI posts Kubernetes values for decoding.
@@ -50,7 +50,7 @@ func (d *decoder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = control.SetReadDeadline(deadline)
 	_ = control.SetWriteDeadline(deadline)
 	// Read one byte beyond the limit, so that the decoder reports a value as too large.
-	value, err := io.ReadAll(io.LimitReader(r.Body, decode.BytesMax+1))
+	value, err := io.ReadAll(io.LimitReader(r.Body, decode.MaxBytes+1))
 	if err != nil {
 		http.Error(w, "failed to read the request body; retry", http.StatusBadRequest)
 		return

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/decode"
-	k8s "github.com/detcd/detcd/decode/decodetest"
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/decode"
+	k8s "github.com/detcd/detcd/internal/decode/decodetest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func post(h http.Handler, body io.Reader) string {
@@ -37,8 +37,8 @@ func TestDecode_Answers(t *testing.T) {
 }
 
 func TestDecode_ReadsNoMoreThanItDecodes(t *testing.T) {
-	body := strings.NewReader("k8s\x00" + strings.Repeat("x", 2*decode.BytesMax))
-	if got := post(Handler(), body); !strings.Contains(got, "too large") || body.Len() < decode.BytesMax {
+	body := strings.NewReader("k8s\x00" + strings.Repeat("x", 2*decode.MaxBytes))
+	if got := post(Handler(), body); !strings.Contains(got, "too large") || body.Len() < decode.MaxBytes {
 		t.Errorf("it has left %d bytes unread, and says %s", body.Len(), got)
 	}
 }
@@ -60,7 +60,7 @@ func TestDecode_TakesFewValuesAtATime(t *testing.T) {
 	}
 }
 
-func TestDecode_AClientThatStallsLosesItsPlace(t *testing.T) {
+func TestDecode_AClientThatStallsLosesItsSlot(t *testing.T) {
 	d := newDecoder()
 	d.timeout = 100 * time.Millisecond
 	server := httptest.NewServer(d)

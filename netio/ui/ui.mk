@@ -7,7 +7,7 @@ ui: ## rebuild the web UI (needs Node)
 	cd $(PAGE) && npm ci --no-progress && npm run build
 
 ui-test: ui-check ## test the web UI in Chromium against three members
-	$(GO) test $(VETTED) -count=1 -v -timeout 15m -run TestUI_ ./netio/e2e
+	$(GO) test $(VETTED) -count=1 -v -timeout 15m -run TestUI_ ./internal/e2e
 
 # Also installs the packages of the web UI's tests, which `make test-rest` runs. Without Node both
 # are skipped, except in CI.

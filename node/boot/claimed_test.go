@@ -6,9 +6,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -20,7 +20,7 @@ func claimedStart(t *testing.T, peers Others) *Start {
 	tree := world.New(1, nil).AddHost(1, 0).Tree()
 	free := datadir.Options{Lock: func(string) error { return nil },
 		Unlock: func() error { return nil }}
-	s := &Start{Machine: tree, Others: peers, Logger: &twoPeers{}, CloseDir: free.Unlock,
+	s := &Start{FileSystem: tree, Peers: peers, Logger: &twoPeers{}, CloseDir: free.Unlock,
 		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
 		Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true, JoinExisting: true,
 			InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
@@ -41,18 +41,18 @@ type goneAfterAnswer struct {
 	answered bool
 }
 
-func (p *goneAfterAnswer) Inquire(url string) (uint64, []*pb.Member, error) {
+func (p *goneAfterAnswer) FetchMemberList(url string) (uint64, []*pb.Member, error) {
 	if p.answered && url != "http://a:1" {
 		return 0, nil, errors.New("connection refused")
 	}
 	return 7, []*pb.Member{p.stale}, nil
 }
 
-func (p *goneAfterAnswer) AskToBeReplaced(
-	url string, _ uint64, _ port.MemberID, _ Wish,
+func (p *goneAfterAnswer) RequestReplacement(
+	url string, _ uint64, _ port.MemberID, _ ReplacementRequest,
 ) (string, error) {
 	if url == "http://a:1" || p.answered {
-		return "no leader; " + call.ErrUntouched.Error(), nil
+		return "no leader; " + call.ErrNoMemberRemoved.Error(), nil
 	}
 	p.answered = true
 	return call.ErrRemovedBefore.Error(), nil

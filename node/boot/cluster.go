@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
-// Founders derives the initial members and their ids from the flags. It checks that this member is
+// InitialMembers derives the initial members and their ids from the flags. It checks that this member is
 // among them, with its advertised URLs. Its errors use etcd's words.
-func (f *Flags) Founders() (ident Identity, err error) {
+func (f *Flags) InitialMembers() (ident Identity, err error) {
 	byName, names, err := f.parseInitialCluster()
 	if err != nil {
 		return ident, err
@@ -28,18 +28,18 @@ func (f *Flags) Founders() (ident Identity, err error) {
 	var ids []port.MemberID
 	for _, name := range names {
 		urls := byName[name]
-		p := node.Peer{ID: node.MemberIDFor(urls, f.InitialClusterToken), Name: name, PeerURLs: urls}
+		p := core.Peer{ID: core.MemberIDFor(urls, f.InitialClusterToken), Name: name, PeerURLs: urls}
 		if name == f.Name {
 			ident.Self = p.ID
 		}
 		ids = append(ids, p.ID)
-		ident.Founding = append(ident.Founding, p)
+		ident.InitialMembers = append(ident.InitialMembers, p)
 	}
-	if f.Nameless {
-		clearNames(ident.Founding)
+	if f.Discovered {
+		clearNames(ident.InitialMembers)
 	}
-	slices.SortFunc(ident.Founding, func(a, b node.Peer) int { return cmp.Compare(a.ID, b.ID) })
-	ident.Cluster = node.ClusterIDFor(ids)
+	slices.SortFunc(ident.InitialMembers, func(a, b core.Peer) int { return cmp.Compare(a.ID, b.ID) })
+	ident.Cluster = core.ClusterIDFor(ids)
 	return ident, nil
 }
 
@@ -74,7 +74,7 @@ func (f *Flags) checkDistinct(byName map[string][]string) error {
 
 // clearNames erases the names of members found by DNS discovery. Each knows only its own name, but
 // all logs must begin with the same entries. The members publish their names later.
-func clearNames(peers []node.Peer) {
+func clearNames(peers []core.Peer) {
 	for i := range peers {
 		peers[i].Name = ""
 	}

@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -88,20 +88,20 @@ func formatMembers(members []*pb.Member) string {
 	return strings.Join(entries, " ")
 }
 
-// Misled diagnoses a bootstrap that cannot succeed, by querying the other initial members. It
+// DiagnoseBootstrap diagnoses a bootstrap that cannot succeed, by querying the other initial members. It
 // returns the reason and advice, or "" if no response shows a problem. empty means that this member
 // has no data.
-func (f *Flags) Misled(others Others, ident Identity, empty bool) string {
-	self := slices.IndexFunc(ident.Founding, func(p node.Peer) bool { return p.ID == ident.Self })
+func (f *Flags) DiagnoseBootstrap(others Others, ident Identity, empty bool) string {
+	self := slices.IndexFunc(ident.InitialMembers, func(p core.Peer) bool { return p.ID == ident.Self })
 	isLostSelf := func(m *pb.Member) bool {
-		return empty && self >= 0 && startedAtURLs(m, sorted(ident.Founding[self].PeerURLs))
+		return empty && self >= 0 && startedAtURLs(m, sorted(ident.InitialMembers[self].PeerURLs))
 	}
-	for _, p := range ident.Founding {
+	for _, p := range ident.InitialMembers {
 		if p.ID == ident.Self {
 			continue
 		}
 		for _, u := range p.PeerURLs {
-			cluster, members, err := others.Inquire(u)
+			cluster, members, err := others.FetchMemberList(u)
 			switch {
 			case err != nil:
 			case slices.ContainsFunc(members, isLostSelf):
@@ -120,7 +120,7 @@ func (f *Flags) Misled(others Others, ident Identity, empty bool) string {
 // members. An initial member's id is derived from its URLs and the token.
 func (f *Flags) explainClusterMismatch(ident Identity, members []*pb.Member) string {
 	byName, names := map[string][]string{}, []string(nil)
-	for _, p := range ident.Founding {
+	for _, p := range ident.InitialMembers {
 		name := p.Name
 		if name == "" {
 			name = fmt.Sprintf("%x", uint64(p.ID))
@@ -133,7 +133,7 @@ func (f *Flags) explainClusterMismatch(ident Identity, members []*pb.Member) str
 		return "--initial-cluster differs: " + strings.Join(diffs, "; ") + ". " + joinAdvice
 	}
 	sameToken := slices.ContainsFunc(members, func(m *pb.Member) bool {
-		return port.MemberID(m.GetID()) == node.MemberIDFor(sorted(m.GetPeerURLs()), f.InitialClusterToken)
+		return port.MemberID(m.GetID()) == core.MemberIDFor(sorted(m.GetPeerURLs()), f.InitialClusterToken)
 	})
 	if !sameToken {
 		return fmt.Sprintf("--initial-cluster-token differs: it is %q here, but that cluster was "+

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 func TestCompare_WhatAJoinerIsTold(t *testing.T) {
@@ -55,12 +55,12 @@ func TestCompare_WhatAJoinerIsTold(t *testing.T) {
 func TestCompare_WhatAFounderIsTold(t *testing.T) {
 	founded := func(cluster, token string) (Identity, []*pb.Member) {
 		c := Flags{Name: "a", InitialCluster: cluster, InitialClusterToken: token, AdvertisePeerURLs: []string{"http://127.0.0.1:1"}}
-		who, err := c.Founders()
+		who, err := c.InitialMembers()
 		if err != nil {
 			t.Fatal(err)
 		}
 		var members []*pb.Member
-		for _, p := range who.Founding {
+		for _, p := range who.InitialMembers {
 			members = append(members, &pb.Member{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs})
 		}
 		return who, members
@@ -81,7 +81,7 @@ func TestCompare_WhatAFounderIsTold(t *testing.T) {
 			t.Errorf("it is told %q, want %q", got, c.want)
 		}
 	}
-	if id := node.MemberIDFor(own[0].GetPeerURLs(), "here"); uint64(id) != own[0].GetID() {
+	if id := core.MemberIDFor(own[0].GetPeerURLs(), "here"); uint64(id) != own[0].GetID() {
 		t.Errorf("member %x has the id %x", own[0].GetID(), id)
 	}
 }
@@ -93,13 +93,13 @@ type one struct {
 	members []*pb.Member
 }
 
-func (o one) Inquire(string) (uint64, []*pb.Member, error) { return o.cluster, o.members, nil }
+func (o one) FetchMemberList(string) (uint64, []*pb.Member, error) { return o.cluster, o.members, nil }
 
 // A founding member whose disk is empty waits for others that are there no more, or belong to another
 // cluster. If they know it, its data is lost, and it is told the way back.
 func TestMisled_WhoHasLostItsDataIsTold(t *testing.T) {
 	f := &Flags{Name: "a", InitialCluster: "a=http://127.0.0.1:1,b=http://127.0.0.1:2", AdvertisePeerURLs: []string{"http://127.0.0.1:1"}}
-	who, err := f.Founders()
+	who, err := f.InitialMembers()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestMisled_WhoHasLostItsDataIsTold(t *testing.T) {
 		empty   bool
 		repairs bool
 	}{{who.Cluster, started, true, true}, {who.Cluster + 1, started, true, true}, {who.Cluster, started, false, false}, {who.Cluster + 1, started, false, false}, {who.Cluster, added, true, false}} {
-		got := f.Misled(one{cluster: c.cluster, members: []*pb.Member{c.member}}, who, c.empty)
+		got := f.DiagnoseBootstrap(one{cluster: c.cluster, members: []*pb.Member{c.member}}, who, c.empty)
 		if strings.Contains(got, repair) != c.repairs || (got == "") != (c.cluster == who.Cluster && !c.repairs) {
 			t.Errorf("%+v: it is told %q", c, got)
 		}

@@ -7,8 +7,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -16,7 +17,7 @@ import (
 // cluster that can still be rolled back.
 func TestFileNames_AnUnmountedDataDirLeavesTheWALDirAlone(t *testing.T) {
 	s, who := beginFounder(t, "/wal")
-	log, _, err := wal.Open(s.Machine.Disk(s.Dir.LogPath()), who.OfLog(),
+	log, _, err := wal.Open(s.FileSystem.Disk(s.Dir.LogPath()), who.OfLog(),
 		wal.Options{SegmentBytes: 1 << 16})
 	if err != nil {
 		t.Fatal(err)
@@ -25,11 +26,11 @@ func TestFileNames_AnUnmountedDataDirLeavesTheWALDirAlone(t *testing.T) {
 	if err := errors.Join(err, log.Close()); err != nil {
 		t.Fatal(err)
 	}
-	config := node.Config{Bootstrap: who.Founding}
+	config := core.Config{Bootstrap: who.InitialMembers}
 	if err := s.chooseFileNames(&config, &node.Ports{}); err != nil {
 		t.Fatal(err)
 	}
-	if marked := s.Machine.Exists("/wal/detcd-format3.wal"); marked || config.NewFileNames {
+	if marked := s.FileSystem.Exists("/wal/detcd-format3.wal"); marked || config.NewFileNames {
 		t.Errorf("older builds are locked out: %t; segments get renamed: %t", marked,
 			config.NewFileNames)
 	}
@@ -41,7 +42,7 @@ func beginFounder(t *testing.T, walDir string) (*Start, Identity) {
 	host := world.New(1, nil).AddHost(1, 0)
 	host.Begin()
 	tree := host.Tree()
-	s := &Start{Machine: tree, Logger: &twoPeers{},
+	s := &Start{FileSystem: tree, Logger: &twoPeers{},
 		Flags: Flags{Name: "a", DataDir: "/data", WALDir: walDir,
 			AdvertisePeerURLs: []string{"http://a:1"},
 			InitialCluster:    "a=http://a:1,b=http://b:1,c=http://c:1"}}

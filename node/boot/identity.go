@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // As with etcd, the flags determine a member's identity only at its first start. Later it comes
@@ -40,8 +40,8 @@ func (ident *Identity) OfLog() wal.Identity {
 
 // readIdentity returns the member that owns the data directory. ok is false if it is unknown.
 func (s *Start) readIdentity() (ident Identity, ok bool, err error) {
-	ident, ok, err = IdentityIn(s.Machine, s.Dir.Path())
-	if ok && s.Dir.Beside() {
+	ident, ok, err = ReadIdentity(s.FileSystem, s.Dir.Path())
+	if ok && s.Dir.HasLegacyLayout() {
 		// Another member/ may have been moved here, which this file does not describe.
 		if actual, found := s.identityFromWAL(); found && (actual.Self != ident.Self || actual.Cluster != ident.Cluster) {
 			return Identity{}, false, nil
@@ -53,23 +53,23 @@ func (s *Start) readIdentity() (ident Identity, ok bool, err error) {
 // identityFromWAL reads the identity from the watermark or the WAL, as IDENTITY may be lost. ok is
 // false if there is none.
 func (s *Start) identityFromWAL() (ident Identity, ok bool) {
-	if !s.Dir.Began() {
+	if !s.Dir.Existed() {
 		return ident, false
 	}
 	var id wal.Identity
-	if watermark, err := wal.ReadReach(s.Machine.Disk(s.Dir.SnapshotPath())); err == nil && watermark != nil {
+	if watermark, err := wal.ReadWatermark(s.FileSystem.Disk(s.Dir.SnapshotPath())); err == nil && watermark != nil {
 		if watermark.Last == 0 {
 			return ident, false // an interrupted first start begins again
 		}
 		id = watermark.Identity
-	} else if log := s.Machine.Disk(s.Dir.LogPath()); s.Dir.LogInside() && walHasData(log) {
-		id, _, _, _ = wal.Whose(log) // opening the WAL reports any error
+	} else if log := s.FileSystem.Disk(s.Dir.LogPath()); s.Dir.LogInside() && walHasData(log) {
+		id, _, _, _ = wal.ReadIdentity(log) // opening the WAL reports any error
 	}
 	return Identity{Self: port.MemberID(id.Member), Cluster: id.Cluster}, id.Member != 0 && id.Cluster != 0
 }
 
-// IdentityIn reads the IDENTITY of a data directory.
-func IdentityIn(m Machine, dataDir string) (ident Identity, ok bool, err error) {
+// ReadIdentity reads the IDENTITY of a data directory.
+func ReadIdentity(m FileSystem, dataDir string) (ident Identity, ok bool, err error) {
 	dir := datadir.FindNotes(m, dataDir)
 	path := filepath.Join(dir, IdentityName)
 	text, readErr := datadir.ReadNote(m, path)
@@ -81,7 +81,7 @@ func IdentityIn(m Machine, dataDir string) (ident Identity, ok bool, err error) 
 	}
 	_, err = fmt.Sscanf(text, identityText, &ident.Cluster, &ident.Self)
 	for line := range strings.Lines(text) {
-		var peer node.Peer
+		var peer core.Peer
 		var urls string
 		if _, err := fmt.Sscanf(line, joinsText, &peer.ID, &urls); err == nil {
 			peer.PeerURLs = strings.Split(urls, ",")
@@ -99,6 +99,6 @@ func IdentityIn(m Machine, dataDir string) (ident Identity, ok bool, err error) 
 // WriteIdentity writes IDENTITY into a metadata directory. Call it after the WAL has confirmed the
 // identity: if this file was lost, the flags may be wrong. A first start that is interrupted
 // earlier is simply repeated.
-func WriteIdentity(m Machine, metadataDir string, ident Identity) error {
+func WriteIdentity(m FileSystem, metadataDir string, ident Identity) error {
 	return datadir.WriteNote(m, filepath.Join(metadataDir, IdentityName), ident.text())
 }

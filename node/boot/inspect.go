@@ -6,14 +6,14 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
-// VerdictOn returns the error in the file STALE if it refuses a start with this data, or nil. It is
+// StaleError returns the error in the file STALE if it refuses a start with this data, or nil. It is
 // enforceVerdict for tools, which do not know the flags. owner is zero if the data names no member.
-func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) error {
+func StaleError(m FileSystem, dataDir string, log port.Disk, owner wal.Identity) error {
 	v, err := readVerdictAt(m, filepath.Join(dataDir, datadir.MemberName, datadir.StaleName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -30,20 +30,20 @@ func VerdictOn(m Machine, dataDir string, log port.Disk, owner wal.Identity) err
 
 // NeverBootstrapped reports whether a directory provably holds only the files of an initial member
 // whose bootstrap never completed. A member that joins or is repaired does not count.
-func NeverBootstrapped(m Machine, dataDir, walDir string) bool {
-	paths, err := datadir.Look(m, dataDir, walDir)
+func NeverBootstrapped(m FileSystem, dataDir, walDir string) bool {
+	paths, err := datadir.Locate(m, dataDir, walDir)
 	if err != nil || m.Exists(filepath.Join(datadir.FindNotes(m, dataDir), repairName)) {
 		return false
 	}
-	ident, _, err := IdentityIn(m, dataDir)
+	ident, _, err := ReadIdentity(m, dataDir)
 	if err != nil || len(ident.Joins) > 0 {
 		return false
 	}
-	watermark, err := wal.ReadReach(m.Disk(paths.Snapshots))
+	watermark, err := wal.ReadWatermark(m.Disk(paths.Snapshots))
 	if err != nil || watermark == nil || watermark.Last > 0 {
 		return false
 	}
 	log := m.Disk(paths.Log)
-	_, _, _, err = wal.Whose(log) // a missing WAL is not an empty one
+	_, _, _, err = wal.ReadIdentity(log) // a missing WAL is not an empty one
 	return err == nil && !walHasData(log)
 }

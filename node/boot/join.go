@@ -8,21 +8,21 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/internal/shellword"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/shellword"
 )
 
 // A member that joins a running cluster was added there (MemberAdd) with its peer URLs. It fetches
 // the member list from the peers in --initial-cluster, and finds itself by those URLs. That yields
 // its id, the cluster id and the other members.
 
-// Pause is the interval between two rounds of requests to the peers.
-const Pause = 500 * time.Millisecond
+// RetryInterval is the interval between two rounds of requests to the peers.
+const RetryInterval = 500 * time.Millisecond
 
 // fetchIdentity polls the peers for this member's identity, indefinitely while none responds. Peers
 // that do not list this member, or list it as started, may be lagging, so it retries for
-// Flags.Patience. Then it fails, or accepts the started identity.
+// Flags.OpTimeout. Then it fails, or accepts the started identity.
 func (s *Start) fetchIdentity() (ident Identity, err error) {
 	byName, names, err := s.parseInitialCluster()
 	if err == nil {
@@ -31,7 +31,7 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 	if err != nil {
 		return ident, err
 	}
-	if err := s.Others.Prepare(); err != nil {
+	if err := s.Peers.Prepare(); err != nil {
 		return ident, err
 	}
 	var peerURLs []string
@@ -46,8 +46,8 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 	s.Logger.Log(port.Info, "joining a running cluster", "data-dir", s.DataDir, "initial-cluster", s.InitialCluster)
 	var firstRefusal port.Instant // time of the first unusable response, or 0
 	for round := 1; ; round++ {
-		ident, err = s.AskAround(peerURLs, byName, names)
-		timedOut := firstRefusal != 0 && s.Others.Now().Sub(firstRefusal) >= s.Patience
+		ident, err = s.QueryPeers(peerURLs, byName, names)
+		timedOut := firstRefusal != 0 && s.Peers.Now().Sub(firstRefusal) >= s.Timeout
 		var mismatch *mismatchError
 		switch {
 		case err == nil && (!ident.Used || timedOut):
@@ -55,7 +55,7 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 			return ident, nil
 		case err == nil || errors.As(err, &mismatch):
 			if firstRefusal == 0 {
-				firstRefusal = s.Others.Now()
+				firstRefusal = s.Peers.Now()
 			}
 			if err == nil {
 				err = fmt.Errorf("a member with the peer URLs %s has already participated in "+
@@ -68,17 +68,17 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 		if round&(round-1) == 0 { // at powers of two
 			s.Logger.Log(port.Warn, "waiting to join the cluster", "error", err)
 		}
-		if err := s.Others.Wait(Pause); err != nil {
+		if err := s.Peers.Wait(RetryInterval); err != nil {
 			return ident, err
 		}
 	}
 }
 
-// AskAround queries each URL once, until a peer lists this member as unstarted.
-func (s *Start) AskAround(urls []string, byName map[string][]string, names []string) (ident Identity, err error) {
+// QueryPeers queries each URL once, until a peer lists this member as unstarted.
+func (s *Start) QueryPeers(urls []string, byName map[string][]string, names []string) (ident Identity, err error) {
 	var errs []error
 	for _, u := range urls {
-		cluster, members, err := s.Others.Inquire(u)
+		cluster, members, err := s.Peers.FetchMemberList(u)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", u, err))
 			continue
@@ -109,7 +109,7 @@ func joinIdentity(cluster uint64, self *pb.Member, members []*pb.Member) (ident 
 	ident.Self, ident.Cluster, ident.Used = port.MemberID(self.GetID()), cluster, self.GetName() != ""
 	for _, m := range members {
 		if m != self {
-			ident.Joins = append(ident.Joins, node.Peer{ID: port.MemberID(m.GetID()), Name: m.GetName(), PeerURLs: m.GetPeerURLs()})
+			ident.Joins = append(ident.Joins, core.Peer{ID: port.MemberID(m.GetID()), Name: m.GetName(), PeerURLs: m.GetPeerURLs()})
 		}
 	}
 	return ident

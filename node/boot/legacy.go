@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // Before data format 13 a cluster removes the old member and adds a learner in two steps, and
@@ -72,7 +72,7 @@ func (s *Start) repairLeftOldWAL() bool {
 	if r == nil {
 		return false
 	}
-	id, _, _, err := wal.Whose(s.Machine.Disk(s.Dir.LogPath()))
+	id, _, _, err := wal.ReadIdentity(s.FileSystem.Disk(s.Dir.LogPath()))
 	return err == nil && id.Member == uint64(r.old)
 }
 
@@ -90,7 +90,7 @@ func (s *Start) checkLegacyRepair() error {
 
 // needsLegacyRepair reports whether a peer's response means that its data format is too old. Data
 // with a history id is newer than such a cluster, and is never discarded for it.
-func needsLegacyRepair(resp string, w Wish) bool {
+func needsLegacyRepair(resp string, w ReplacementRequest) bool {
 	tooOld := resp == call.ErrNoRepairRecords.Error() || resp == legacyMalformedResponse
 	return tooOld && w.History == 0
 }
@@ -113,15 +113,15 @@ func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp s
 	if err := s.WriteNote(repairName, r.text()); err != nil {
 		return "", nil, err
 	}
-	resp, refusal = s.Others.AskToBeReplaced(url, r.cluster, r.old, Wish{Again: isRetry, URLs: r.urls})
+	resp, refusal = s.Peers.RequestReplacement(url, r.cluster, r.old, ReplacementRequest{Retry: isRetry, URLs: r.urls})
 	noEffect := resp == call.ErrRemovedBefore.Error() ||
-		!isRetry && strings.HasSuffix(resp, call.ErrUntouched.Error())
+		!isRetry && strings.HasSuffix(resp, call.ErrNoMemberRemoved.Error())
 	switch {
 	case refusal != nil || !noEffect:
 	case stored != nil && !isRetry:
 		err = s.WriteNote(repairName, stored.text())
 	default:
-		err = s.Machine.Remove(s.metadataPath(repairName))
+		err = s.FileSystem.Remove(s.metadataPath(repairName))
 	}
 	return resp, refusal, err
 }
@@ -138,7 +138,7 @@ func (s *Start) finishLegacyRepair(
 	if r.wasVoter && r.old != self && !isVoter() {
 		return r.old, false, nil
 	}
-	if err := s.Machine.Remove(s.metadataPath(repairName)); err != nil {
+	if err := s.FileSystem.Remove(s.metadataPath(repairName)); err != nil {
 		return r.old, false, fmt.Errorf("failed to remove this member's repair marker: %w", err)
 	}
 	return r.old, true, nil

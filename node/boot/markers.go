@@ -7,11 +7,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // A refused start or a partial wipe leaves a directory without entries or snapshots, but with
@@ -23,7 +23,7 @@ import (
 func (s *Start) onlyMarkers() bool { return s.emptyWAL() && !s.hasSnapshots() }
 
 func (s *Start) snapshotDisk() port.Disk {
-	return s.Machine.Disk(filepath.Join(s.DataDir, datadir.MemberName, datadir.SnapshotName))
+	return s.FileSystem.Disk(filepath.Join(s.DataDir, datadir.MemberName, datadir.SnapshotName))
 }
 
 // hasSnapshots returns true if in doubt.
@@ -51,12 +51,12 @@ var markJoinOverMarkers = mark.Rare(
 // joinOverMarkers gives a directory with only markers to the member that was added in place of old,
 // and returns that member. It returns nil if there is none, or no marker blocks the join.
 func (s *Start) joinOverMarkers(old Identity) (*Identity, error) {
-	if !s.JoinExisting || !s.onlyMarkers() || s.Machine.Exists(s.metadataPath(repairName)) {
+	if !s.JoinExisting || !s.onlyMarkers() || s.FileSystem.Exists(s.metadataPath(repairName)) {
 		return nil, nil
 	}
 	owner := old.OfLog()
 	if owner.Member == 0 {
-		owner, _, _, _ = wal.Whose(s.Machine.Disk(s.Dir.LogPath())) // zero without a WAL
+		owner, _, _, _ = wal.ReadIdentity(s.FileSystem.Disk(s.Dir.LogPath())) // zero without a WAL
 	}
 	if owner.Member == 0 && !s.hasRunBefore() {
 		return nil, nil
@@ -72,7 +72,7 @@ func (s *Start) joinOverMarkers(old Identity) (*Identity, error) {
 // keepInterruptedID prefers the id in the empty WAL of an interrupted first start to a listed one
 // that has already run, which this disk could never take. The list may be a lagging peer's.
 func (s *Start) keepInterruptedID(listed Identity) Identity {
-	owner, _, _, err := wal.Whose(s.Machine.Disk(s.Dir.LogPath()))
+	owner, _, _, err := wal.ReadIdentity(s.FileSystem.Disk(s.Dir.LogPath()))
 	if err == nil && listed.Used && owner.Cluster == listed.Cluster && s.onlyMarkers() &&
 		s.Dir.LogInside() {
 		listed.Self = port.MemberID(owner.Member)
@@ -88,15 +88,15 @@ func (s *Start) findSuccessor(old wal.Identity) (*Identity, error) {
 	if err != nil || len(names) < 2 {
 		return nil, nil // the start continues, and reports these flags if it needs them
 	}
-	if err := s.Others.Prepare(); err != nil {
+	if err := s.Peers.Prepare(); err != nil {
 		return nil, err
 	}
-	for start := s.Others.Now(); ; {
+	for start := s.Peers.Now(); ; {
 		ident, listed, mismatch := s.pollSuccessor(old, byName, names)
-		if ident != nil || !listed || s.Others.Now().Sub(start) >= s.Patience {
+		if ident != nil || !listed || s.Peers.Now().Sub(start) >= s.Timeout {
 			return ident, mismatch
 		}
-		if err := s.Others.Wait(Pause); err != nil {
+		if err := s.Peers.Wait(RetryInterval); err != nil {
 			return nil, err
 		}
 	}
@@ -140,7 +140,7 @@ func isStartedVoter(m *pb.Member) bool { return !m.GetIsLearner() && len(m.GetCl
 // fetchMemberList returns the list from the first of these URLs that responds, or an empty one.
 func (s *Start) fetchMemberList(urls []string) memberList {
 	for _, url := range urls {
-		cluster, members, err := s.Others.Inquire(url)
+		cluster, members, err := s.Peers.FetchMemberList(url)
 		if err == nil {
 			return memberList{url: url, cluster: cluster, members: members}
 		}
@@ -148,7 +148,7 @@ func (s *Start) fetchMemberList(urls []string) memberList {
 	return memberList{}
 }
 
-// openWithoutWAL handles a directory that was refused with datadir.ErrWALPlace.
+// openWithoutWAL handles a directory that was refused with datadir.ErrWALLocation.
 func (s *Start) openWithoutWAL(refusal error) error {
 	if s.hasRestoredWAL() {
 		if err := s.moveRestoredWAL(); err != nil {
@@ -156,13 +156,13 @@ func (s *Start) openWithoutWAL(refusal error) error {
 		}
 		return s.open()
 	}
-	for _, dir := range []string{s.DataDir, s.WALDir, datadir.WALDirOf(s.Machine, s.DataDir)} {
-		log, found := datadir.FindLog(s.Machine, dir)
-		if s.hasSnapshots() || dir != "" && found && walHasData(s.Machine.Disk(log)) {
+	for _, dir := range []string{s.DataDir, s.WALDir, datadir.WALDirOf(s.FileSystem, s.DataDir)} {
+		log, found := datadir.FindLog(s.FileSystem, dir)
+		if s.hasSnapshots() || dir != "" && found && walHasData(s.FileSystem.Disk(log)) {
 			return s.handleMissingWALDir(refusal)
 		}
 	}
-	old, _, err := IdentityIn(s.Machine, s.DataDir)
+	old, _, err := ReadIdentity(s.FileSystem, s.DataDir)
 	var ident *Identity
 	if err == nil && s.JoinExisting {
 		ident, err = s.findSuccessor(old.OfLog())
@@ -173,7 +173,7 @@ func (s *Start) openWithoutWAL(refusal error) error {
 	if ident == nil {
 		return s.handleMissingWALDir(fmt.Errorf("%w. %s", refusal, s.markerAdvice()))
 	}
-	if err := datadir.ForgetWALPlace(s.Machine, s.DataDir, s.WALDir); err != nil {
+	if err := datadir.ForgetWALLocation(s.FileSystem, s.DataDir, s.WALDir); err != nil {
 		return err
 	}
 	return s.open() // joinOverMarkers follows

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // A note is a small metadata file that records a member's identity or an operation on it. Notes
@@ -19,45 +19,45 @@ import (
 // WriteNote durably writes a metadata file. It omits the checksum in the legacy layout, as earlier
 // builds would read it as text.
 func (s *Start) WriteNote(name, text string) error {
-	if s.Dir.Beside() {
-		return s.Machine.Write(s.metadataPath(name), text)
+	if s.Dir.HasLegacyLayout() {
+		return s.FileSystem.Write(s.metadataPath(name), text)
 	}
-	return datadir.WriteNote(s.Machine, s.metadataPath(name), text)
+	return datadir.WriteNote(s.FileSystem, s.metadataPath(name), text)
 }
 
 // ReadNote returns the text of a metadata file, with datadir.ErrNote if it is damaged.
 func (s *Start) ReadNote(name string) (string, error) {
-	text, err := datadir.ReadNote(s.Machine, s.metadataPath(name))
-	if s.Dir.Beside() && errors.Is(err, datadir.ErrNote) {
+	text, err := datadir.ReadNote(s.FileSystem, s.metadataPath(name))
+	if s.Dir.HasLegacyLayout() && errors.Is(err, datadir.ErrNote) {
 		err = nil
 	}
 	return text, err
 }
 
-// A member exits if its state differs from its peers' (node.ErrDiffers). Its files still have valid
+// A member exits if its state differs from its peers' (integrity.ErrDiffers). Its files still have valid
 // checksums, so the file CORRUPT records the failure. While it exists, the member does not start,
 // unless it is replaced (--repair-from-peers). The operator can remove it to override this.
 // detcdutl also reads it.
 const corruptText = "member %x\n"
 
-// NoteCorrupt records for the next start that this member's state is corrupt, and why.
-func (s *Start) NoteCorrupt(self port.MemberID, cause error) error {
+// WriteCorruptMarker records for the next start that this member's state is corrupt, and why.
+func (s *Start) WriteCorruptMarker(self port.MemberID, cause error) error {
 	return s.WriteNote(offline.CorruptName, fmt.Sprintf(corruptText, uint64(self))+cause.Error()+"\n")
 }
 
-// FoundCorrupt returns node.ErrDiffers if the member has previously exited with that error.
-func (s *Start) FoundCorrupt(self port.MemberID) error {
-	if err := checkCorruptFile(s.Machine, s.Dir.Notes(), self); err != nil {
+// CheckCorruptMarker returns integrity.ErrDiffers if the member has previously exited with that error.
+func (s *Start) CheckCorruptMarker(self port.MemberID) error {
+	if err := checkCorruptFile(s.FileSystem, s.Dir.Notes(), self); err != nil {
 		return err
 	}
-	if path := s.metadataPath(offline.CorruptName); s.Machine.Exists(path) {
-		return s.Machine.Remove(path) // it names this member's predecessor
+	if path := s.metadataPath(offline.CorruptName); s.FileSystem.Exists(path) {
+		return s.FileSystem.Remove(path) // it names this member's predecessor
 	}
 	return nil
 }
 
-// checkCorruptFile returns node.ErrDiffers if CORRUPT names the member. It changes nothing.
-func checkCorruptFile(m Machine, metadataDir string, member port.MemberID) error {
+// checkCorruptFile returns integrity.ErrDiffers if CORRUPT names the member. It changes nothing.
+func checkCorruptFile(m FileSystem, metadataDir string, member port.MemberID) error {
 	text, err := datadir.ReadNote(m, filepath.Join(metadataDir, offline.CorruptName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -68,10 +68,10 @@ func checkCorruptFile(m Machine, metadataDir string, member port.MemberID) error
 	header, reason, complete := strings.Cut(text, "\n")
 	if !complete {
 		return fmt.Errorf("%w, as its peers detected; the file with the details is truncated",
-			node.ErrDiffers)
+			integrity.ErrDiffers)
 	}
 	if header+"\n" != fmt.Sprintf(corruptText, uint64(member)) {
 		return nil
 	}
-	return fmt.Errorf("%w, as its peers detected: %s", node.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(reason, node.ErrDiffers.Error()+": ")))
+	return fmt.Errorf("%w, as its peers detected: %s", integrity.ErrDiffers, strings.TrimSpace(strings.TrimPrefix(reason, integrity.ErrDiffers.Error()+": ")))
 }

@@ -4,36 +4,38 @@ import (
 	"fmt"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // This file writes the initial data of a new cluster, from a recovery or a restore.
 
 // Recovery configures how a member's data becomes the start of a new cluster.
 type Recovery struct {
-	offline.Refounding
+	offline.NewClusterOptions
 	// Others are other members' data directories, or copies of them. If one has later entries, it
 	// should be recovered instead.
 	Others []string
 	// WALDir is the --wal-dir with which the data directory was opened.
 	WALDir string
 	Logger port.Logger
-	// Means are the resources and limits of the recovery.
-	Means offline.Means
+	// Resources are the resources and limits of the recovery.
+	Resources offline.Resources
 }
 
 // Recover makes the data in an open directory the start of a new cluster, and keeps the old data
 // there. After an error, either nothing has changed, or the next datadir.Open finishes the work.
-func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
+func Recover(m FileSystem, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
 	data := Data(m, dir.Path(), opts.WALDir, dir.LogPath(), dir.SnapshotPath(), opts.Logger)
-	data.Means = opts.Means
-	var staged *datadir.Fresh
-	result, err = data.Recover(opts.Refounding, OthersAt(m, opts.Others), func() (to node.Ports, err error) {
-		if staged, err = dir.Fresh(true); err == nil {
+	data.Resources = opts.Resources
+	var staged *datadir.Staging
+	result, err = data.Recover(opts.NewClusterOptions, OtherDataDirs(m, opts.Others), func() (to node.Ports, err error) {
+		if staged, err = dir.Staging(true); err == nil {
 			to = node.Ports{WALDisk: m.Disk(staged.Log), SnapshotDisk: m.Disk(staged.Snapshots)}
 		}
 		return to, err
@@ -47,14 +49,14 @@ func Recover(m Machine, dir *datadir.Dir, opts Recovery) (result offline.Recover
 	if err := WriteIdentity(m, staged.Notes, Identity{Self: result.Member, Cluster: result.Cluster}); err != nil {
 		return result, err
 	}
-	result.Aside, err = dir.Exchange(fmt.Sprintf("cluster-%x", result.Before))
+	result.SetAsideDirs, err = dir.Exchange(fmt.Sprintf("cluster-%x", result.Before))
 	return result, err
 }
 
-// WindBack performs a point-in-time recovery into a new directory. The member that retained the
+// RecoverToPoint performs a point-in-time recovery into a new directory. The member that retained the
 // past state is the new cluster's only voter.
-func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refounding) (result offline.Recovered, err error) {
-	if result, err = past.Refound(opts, portsOf(m, dir)); err != nil {
+func RecoverToPoint(m FileSystem, dir *datadir.Dir, past *offline.RestorePoint, opts offline.NewClusterOptions) (result offline.Recovered, err error) {
+	if result, err = past.RecoverAsNew(opts, portsOf(m, dir)); err != nil {
 		return result, err
 	}
 	if err := renameFiles(m, dir); err != nil {
@@ -65,31 +67,31 @@ func WindBack(m Machine, dir *datadir.Dir, past *offline.Past, opts offline.Refo
 
 // Restoration configures how a backup becomes the data of an initial member.
 type Restoration struct {
-	// Who is the identity of the member, and lists the initial members.
-	Who Identity
+	// Identity is the identity of the member, and lists the initial members.
+	Identity Identity
 	// State builds the state machine.
-	State func(offline.Beginning) (*statemachine.Machine, error)
+	State func(offline.RestoreHooks) (*statemachine.Machine, error)
 	// RevisionBump and StartRevision are offline.NewCluster's.
 	RevisionBump  uint64
 	StartRevision int64
-	// SegmentBytes and Limits are node.Config's.
+	// SegmentBytes and Limits are core.Config's.
 	SegmentBytes int64
-	Limits       node.Limits
+	Limits       core.Limits
 }
 
 // Restore writes the data of an initial member into a new directory, and returns its revision.
-func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err error) {
+func Restore(m FileSystem, dir *datadir.Dir, opts Restoration) (revision int64, err error) {
 	// From here on a WAL is expected, so after a crash the member refuses to start empty.
 	if err := dir.Opened(); err != nil {
 		return 0, err
 	}
-	ident := opts.Who
-	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.Founding,
+	ident := opts.Identity
+	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.InitialMembers,
 		RevisionBump:  opts.RevisionBump,
 		StartRevision: opts.StartRevision}
-	config := node.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
-	err = offline.WriteBeginning(config, portsOf(m, dir), func(o statemachine.Outside) (*statemachine.Machine, error) {
-		state, err := opts.State(cluster.Beginning(o))
+	config := core.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
+	err = offline.WriteInitialData(config, portsOf(m, dir), func(o store.External) (*statemachine.Machine, error) {
+		state, err := opts.State(cluster.RestoreHooks(o))
 		if err == nil {
 			revision = state.Revision()
 		}
@@ -104,6 +106,6 @@ func Restore(m Machine, dir *datadir.Dir, opts Restoration) (revision int64, err
 	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: ident.Self, Cluster: ident.Cluster})
 }
 
-func portsOf(m Machine, dir *datadir.Dir) node.Ports {
+func portsOf(m FileSystem, dir *datadir.Dir) node.Ports {
 	return node.Ports{WALDisk: m.Disk(dir.LogPath()), SnapshotDisk: m.Disk(dir.SnapshotPath())}
 }

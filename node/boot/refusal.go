@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // These end a message with the runbook for its advice.
@@ -20,15 +23,15 @@ const (
 // recoveryAdvice returns the advice for lost data. It depends on whether the flags or the remaining
 // data name other members.
 func (s *Start) recoveryAdvice() string {
-	intact := s.data().ReadIntact()
+	intact := s.data().ReadSalvageable()
 	switch {
 	case s.ForceNewCluster && !s.forceIgnored():
 		// the peers are lost; an ignored flag is only a leftover
-		return "salvage the remaining data. " + intact.Say()
+		return "salvage the remaining data. " + intact.Advice()
 	case !s.hasInitialPeers() && len(intact.Others()) == 0:
 		return "salvage the remaining data: according to the readable data, this is a " +
 			"single-member cluster. Only if it has no peers may you put back a copy of both " +
-			"directories instead, made while it was stopped; later writes are then lost. " + intact.Say()
+			"directories instead, made while it was stopped; later writes are then lost. " + intact.Advice()
 	}
 	text := "start with --repair-from-peers" + s.repairCommandHint()
 	if !s.hasInitialPeers() { // it bootstrapped as a single member
@@ -38,7 +41,7 @@ func (s *Start) recoveryAdvice() string {
 		"must have quorum. Do not start it with empty directories or from an older copy: the " +
 		"cluster could lose writes that this member has acknowledged" + seeReplace
 	if intact.HasKeys() {
-		text += ". Only if the other members are permanently lost: " + intact.Say()
+		text += ". Only if the other members are permanently lost: " + intact.Advice()
 	}
 	return text
 }
@@ -49,8 +52,8 @@ func (s *Start) hasInitialPeers() bool {
 	return err != nil || len(names) > 1
 }
 
-// Healing returns Flags.RepairCommand, or "" if there are no peers to repair from.
-func (s *Start) Healing() string {
+// RepairAdvice returns Flags.RepairCommand, or "" if there are no peers to repair from.
+func (s *Start) RepairAdvice() string {
 	if !s.hasInitialPeers() {
 		return ""
 	}
@@ -65,13 +68,13 @@ func (f *Flags) repairCommandHint() string {
 	return " (`" + f.RepairCommand + "`)"
 }
 
-// WaysOn adds recovery advice to the error of a refused start. Package node cannot, as it does not
+// WithAdvice adds recovery advice to the error of a refused start. Package node cannot, as it does not
 // know the paths of its files.
-func (s *Start) WaysOn(err error) error {
+func (s *Start) WithAdvice(err error) error {
 	dirs := fmt.Sprintf("WAL in %s, snapshots in %s; nothing was changed", s.Dir.LogPath(), s.Dir.SnapshotPath())
 	switch {
-	case errors.Is(err, node.ErrLogMissing):
-		lastWALPath := s.Dir.LogWas()
+	case errors.Is(err, raftlog.ErrLogMissing):
+		lastWALPath := s.Dir.LastWALLocation()
 		if lastWALPath == "" {
 			lastWALPath = "the same place"
 		}
@@ -85,19 +88,19 @@ func (s *Start) WaysOn(err error) error {
 		return fmt.Errorf("%w (%s). When the member last ran, its WAL was in %s. If that is a "+
 			"separate disk, mount it; if the WAL was moved, set --wal-dir to its new location; "+
 			"if it is lost, %s", err, dirs, lastWALPath, advice)
-	case offline.EndsEarly(err):
+	case offline.IsShortWAL(err):
 		return fmt.Errorf("%w (%s). Either this is a torn copy, made while the member was "+
 			"running, or the disk lost the latest writes. If the files it last ran with are "+
 			"elsewhere, put them in place; otherwise %s", err, dirs, s.recoveryAdvice())
-	case errors.Is(err, lineage.ErrMissing):
+	case errors.Is(err, identity.ErrMissing):
 		return fmt.Errorf("%w (%s). If the other members have a quorum, move the %s away, and "+
 			"start with --repair-from-peers%s"+seeReplace+". Otherwise, or for a single member, see "+
 			"docs/disaster-recovery.md#recover-from-quorum-loss", err, dirs, s.dirsToClear(), s.repairCommandHint())
-	case isDamage(s.Machine, err):
+	case isDamage(s.FileSystem, err):
 		return fmt.Errorf("%w (%s). The disk, or the tool that copied these files, is "+
 			"unreliable. If the files it last ran with are elsewhere, put them in place; "+
 			"otherwise %s", err, dirs, s.recoveryAdvice())
-	case errors.Is(err, node.ErrDiffers):
+	case errors.Is(err, integrity.ErrDiffers):
 		return fmt.Errorf("%w. Its data is kept (%s), but cannot be trusted. Check for memory or "+
 			"disk faults. Then start with --repair-from-peers%s: a new member replaces this one "+
 			"and replicates the data from its peers"+seeReplace+". To start with this data anyway, remove the file %s", err, dirs, s.repairCommandHint(), s.metadataPath(offline.CorruptName))
@@ -118,16 +121,16 @@ func (s *Start) WaysOn(err error) error {
 	return err
 }
 
-// Ended adds recovery advice to the error that halted a running member.
-func (s *Start) Ended(err error) error {
-	dataLost := errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
+// ExplainHalt adds recovery advice to the error that halted a running member.
+func (s *Start) ExplainHalt(err error) error {
+	dataLost := errors.Is(err, membership.ErrBootstrapped) || errors.Is(err, core.ErrStaleData)
 	switch {
 	case dataLost && !s.hasInitialPeers():
 		return fmt.Errorf("%w. To rejoin, it also needs an --initial-cluster that lists all "+
 			"members", err)
-	case !errors.Is(err, node.ErrRemoved) || !s.hasInitialPeers():
+	case !errors.Is(err, membership.ErrRemoved) || !s.hasInitialPeers():
 		return err
-	case walHasData(s.Machine.Disk(s.Dir.LogPath())):
+	case walHasData(s.FileSystem.Disk(s.Dir.LogPath())):
 		return fmt.Errorf("%w. To rejoin, add it as a new member (`detcdctl member add`), and "+
 			"start it with an empty data directory and --initial-cluster-state=existing"+seeAdd, err)
 	}

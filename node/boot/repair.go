@@ -9,15 +9,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/internal/identity"
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // A member whose data is damaged or lost has forgotten its votes and acknowledgements, so it cannot
@@ -31,8 +31,8 @@ import (
 // explains why this is safe. legacy.go has the extra steps before data format 13.
 
 // Repairable reports whether --repair-from-peers can fix the error of a failed start.
-func Repairable(m Machine, err error) bool {
-	return isDamage(m, err) || errors.Is(err, node.ErrLogMissing) || errors.Is(err, node.ErrDiffers)
+func Repairable(m FileSystem, err error) bool {
+	return isDamage(m, err) || errors.Is(err, raftlog.ErrLogMissing) || errors.Is(err, integrity.ErrDiffers)
 }
 
 // walHasData reports whether a WAL has an entry, snapshot or hard state. A WAL with only
@@ -44,7 +44,7 @@ func walHasData(log port.Disk) bool {
 
 // inspectWAL is walHasData with the read error, if any. An unreadable WAL may have data.
 func inspectWAL(log port.Disk) (hasData bool, err error) {
-	_, _, term, err := wal.Whose(log)
+	_, _, term, err := wal.ReadIdentity(log)
 	if errors.Is(err, port.ErrNotExist) {
 		return false, nil
 	}
@@ -99,7 +99,7 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 		return nil, err
 	}
 	if damage == nil && s.lostOnlyWAL() {
-		damage = node.ErrLogMissing
+		damage = raftlog.ErrLogMissing
 	}
 	var removed []port.MemberID // known to be removed, though lagging peers still list them
 	announced := false
@@ -191,8 +191,8 @@ func (s *Start) lostOnlyWAL() bool {
 	if !s.emptyWAL() {
 		return false
 	}
-	disk := s.Machine.Disk(s.Dir.SnapshotPath())
-	watermark, _ := wal.ReadReach(disk) // Open reports read errors
+	disk := s.FileSystem.Disk(s.Dir.SnapshotPath())
+	watermark, _ := wal.ReadWatermark(disk) // Open reports read errors
 	snapshots, _ := snapshot.List(disk)
 	return watermark != nil && watermark.Last > 0 || len(snapshots) > 0
 }
@@ -249,7 +249,7 @@ func (s *Start) gatherRepairState(
 func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) repairState {
 	st := repairState{ownID: self, cluster: cluster, damage: damage}
 	st.Enabled = s.RepairFromPeers
-	log := s.Machine.Disk(s.Dir.LogPath())
+	log := s.FileSystem.Disk(s.Dir.LogPath())
 	if damage != nil || s.repairLeftOldWAL() {
 		st.Disk = identity.Damaged
 	} else if empty, err := s.readsEmpty(); empty {
@@ -257,7 +257,7 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 	} else {
 		st.readErr = err
 	}
-	if id, _, _, err := wal.Whose(log); st.ownID == 0 && st.Disk != identity.Empty && err == nil {
+	if id, _, _, err := wal.ReadIdentity(log); st.ownID == 0 && st.Disk != identity.Empty && err == nil {
 		st.ownID = port.MemberID(id.Member)
 		st.cluster = id.Cluster
 	}
@@ -267,7 +267,7 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 		st.cluster = verdict.cluster
 		st.Lost = true
 	}
-	if initial, err := s.Founders(); st.ownID == 0 && !s.JoinExisting && err == nil {
+	if initial, err := s.InitialMembers(); st.ownID == 0 && !s.JoinExisting && err == nil {
 		st.ownID = initial.Self
 		st.cluster = initial.Cluster
 	}
@@ -281,7 +281,7 @@ func (s *Start) queryPeers(st *repairState, removed []port.MemberID) error {
 	}
 	st.ownURLs = own
 	for _, u := range peers {
-		cluster, members, err := s.Others.Inquire(u)
+		cluster, members, err := s.Peers.FetchMemberList(u)
 		if err == nil && cluster != st.cluster && s.identityKnown && st.Disk == identity.Damaged {
 			err = fmt.Errorf("it belongs to cluster %x, and this member to %x", cluster, st.cluster)
 		}
@@ -354,7 +354,7 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 	if err != nil {
 		return nil, nil, err
 	}
-	req := Wish{
+	req := ReplacementRequest{
 		URLs:     st.ownURLs,
 		Recorded: true,
 		HasData:  remains.HasData,
@@ -386,32 +386,32 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 }
 
 // remainingHistory returns the cluster history whose entries the data directory may hold.
-func (s *Start) remainingHistory(st *repairState) (identity.Remains, error) {
+func (s *Start) remainingHistory(st *repairState) (identity.DiskContents, error) {
 	if st.Disk == identity.Empty {
-		return identity.Remains{}, nil
+		return identity.DiskContents{}, nil
 	}
-	snapshots := s.Machine.Disk(s.Dir.SnapshotPath())
-	found, err := lineage.Read(s.Machine.Disk(s.Dir.LogPath()), snapshots)
-	if errors.Is(st.damage, lineage.ErrMissing) {
-		err = lineage.ErrMissing
+	snapshots := s.FileSystem.Disk(s.Dir.SnapshotPath())
+	found, err := identity.Read(s.FileSystem.Disk(s.Dir.LogPath()), snapshots)
+	if errors.Is(st.damage, identity.ErrMissing) {
+		err = identity.ErrMissing
 	}
 	if err != nil {
-		return identity.Remains{}, fmt.Errorf("--repair-from-peers cannot tell whether the "+
+		return identity.DiskContents{}, fmt.Errorf("--repair-from-peers cannot tell whether the "+
 			"cluster has this member's writes: %w. If it has, move the data directory away, and "+
 			"start again"+seeReplace, err)
 	}
 	if found.Exists {
-		return identity.Remains{HasData: found.Final, History: found.Genesis.History()}, nil
+		return identity.DiskContents{HasData: found.Final, History: found.Genesis.History()}, nil
 	}
 	// The directory is from before data format 13, or its first start was interrupted.
-	watermark, _ := wal.ReadReach(snapshots)
-	return identity.Remains{HasData: watermark == nil || watermark.Last > 0}, nil
+	watermark, _ := wal.ReadWatermark(snapshots)
+	return identity.DiskContents{HasData: watermark == nil || watermark.Last > 0}, nil
 }
 
 // requestReplacementFrom sends the request to one peer. After a refusal the caller tries the next
 // peer. err fails the start.
 func (s *Start) requestReplacementFrom(
-	peer memberList, old port.MemberID, req Wish, wasVoter bool,
+	peer memberList, old port.MemberID, req ReplacementRequest, wasVoter bool,
 ) (ident *Identity, refusal, err error) {
 	stored, err := s.readRepair()
 	if err != nil {
@@ -419,7 +419,7 @@ func (s *Start) requestReplacementFrom(
 	}
 	var resp string
 	if stored == nil || stored.old != old {
-		resp, refusal = s.Others.AskToBeReplaced(peer.url, peer.cluster, old, req)
+		resp, refusal = s.Peers.RequestReplacement(peer.url, peer.cluster, old, req)
 	}
 	if stored != nil && stored.old == old || refusal == nil && needsLegacyRepair(resp, req) {
 		record := &repairRecord{cluster: peer.cluster, old: old, wasVoter: wasVoter, urls: req.URLs}
@@ -431,11 +431,11 @@ func (s *Start) requestReplacementFrom(
 		return nil, refusal, err
 	case resp == call.ErrRemovedBefore.Error():
 		return nil, nil, call.ErrRemovedBefore
-	case resp == call.ErrOtherHistory.Error():
+	case resp == call.ErrOtherClusterHistory.Error():
 		return nil, nil, fmt.Errorf("--repair-from-peers does not replace this member, as its data "+
 			"may be the last copy: %w (%s). See "+
 			"docs/disaster-recovery.md#members-have-different-histories",
-			call.ErrOtherHistory, peer.url)
+			call.ErrOtherClusterHistory, peer.url)
 	case resp != "":
 		return nil, errors.New(resp), nil
 	}
@@ -452,7 +452,7 @@ func (s *Start) requestReplacementFrom(
 // as when its disk is not mounted. With --repair-from-peers the WAL counts as lost, provided that a
 // peer lists this member as started.
 func (s *Start) handleMissingWALDir(err error) error {
-	if s.WALDir == "" || s.Machine.Exists(s.WALDir) {
+	if s.WALDir == "" || s.FileSystem.Exists(s.WALDir) {
 		return err
 	}
 	if !s.RepairFromPeers {
@@ -470,7 +470,7 @@ func (s *Start) handleMissingWALDir(err error) error {
 	if err := s.checkMounted(); err != nil {
 		return err
 	}
-	if err := s.Machine.MakeDir(s.WALDir); err != nil {
+	if err := s.FileSystem.MakeDir(s.WALDir); err != nil {
 		return err
 	}
 	return s.open()
@@ -478,17 +478,17 @@ func (s *Start) handleMissingWALDir(err error) error {
 
 // resetDataDir gives the data directory to the new member, and keeps the old data in it.
 func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
-	staged, err := s.Dir.Fresh(false)
+	staged, err := s.Dir.Staging(false)
 	if err != nil {
 		return err
 	}
-	if err := WriteIdentity(s.Machine, staged.Notes, *ident); err != nil {
+	if err := WriteIdentity(s.FileSystem, staged.Notes, *ident); err != nil {
 		return err
 	}
 	// Rewrite CORRUPT, as a truncated one would refuse the new member too.
-	if s.Machine.Exists(s.metadataPath(offline.CorruptName)) {
+	if s.FileSystem.Exists(s.metadataPath(offline.CorruptName)) {
 		text := fmt.Sprintf(corruptText, uint64(old))
-		if err := datadir.WriteNote(s.Machine, filepath.Join(staged.Notes, offline.CorruptName), text); err != nil {
+		if err := datadir.WriteNote(s.FileSystem, filepath.Join(staged.Notes, offline.CorruptName), text); err != nil {
 			return err
 		}
 	}
@@ -524,7 +524,7 @@ func (s *Start) initialPeerURLs() (peers, own []string, err error) {
 			"member that has the data. List the other members there, if there are any", s.InitialCluster)
 	}
 	first := s.round % len(peers)
-	return slices.Concat(peers[first:], peers[:first]), byName[s.Name], s.Others.Prepare()
+	return slices.Concat(peers[first:], peers[:first]), byName[s.Name], s.Peers.Prepare()
 }
 
 // hasPeerURLs reports whether a member's peer URLs equal urls, which must be sorted.
@@ -539,7 +539,7 @@ func startedAtURLs(m *pb.Member, urls []string) bool {
 
 // fetchMembers returns a peer's member list, if the peer belongs to cluster.
 func (s *Start) fetchMembers(url string, cluster uint64) ([]*pb.Member, error) {
-	actual, members, err := s.Others.Inquire(url)
+	actual, members, err := s.Peers.FetchMemberList(url)
 	if err == nil && actual != cluster {
 		return nil, fmt.Errorf("it belongs to cluster %x, and this member to %x", actual, cluster)
 	}
@@ -552,7 +552,7 @@ func (s *Start) waitForPeers(round int, cause error) error {
 		s.Logger.Log(port.Warn, "waiting for the other members to replace this one; this "+
 			"requires quorum", "error", cause)
 	}
-	return s.Others.Wait(Pause)
+	return s.Peers.Wait(RetryInterval)
 }
 
 // Finish completes a repair or a set-aside after the member has joined. isVoter reports whether the

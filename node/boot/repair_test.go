@@ -11,12 +11,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/integrity"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -40,7 +41,7 @@ func (p *twoPeers) Wait(time.Duration) error {
 	return nil
 }
 
-func (p *twoPeers) Inquire(url string) (uint64, []*pb.Member, error) {
+func (p *twoPeers) FetchMemberList(url string) (uint64, []*pb.Member, error) {
 	if p.round < p.awayUntil {
 		return 0, nil, errors.New("nobody answers")
 	}
@@ -50,17 +51,17 @@ func (p *twoPeers) Inquire(url string) (uint64, []*pb.Member, error) {
 	return 7, []*pb.Member{p.now}, nil
 }
 
-func (p *twoPeers) AskToBeReplaced(url string, _ uint64, old port.MemberID, w Wish) (string,
+func (p *twoPeers) RequestReplacement(url string, _ uint64, old port.MemberID, w ReplacementRequest) (string,
 	error) {
 	switch {
 	case url == "http://a:1":
-		return fmt.Sprint("no leader; ", call.ErrUntouched), nil
+		return fmt.Sprint("no leader; ", call.ErrNoMemberRemoved), nil
 	case w.Recorded:
 		return call.ErrNoRepairRecords.Error(), nil
-	case p.now == nil && !w.Again:
+	case p.now == nil && !w.Retry:
 		return call.ErrRemovedBefore.Error(), nil
 	case p.now != nil && p.now.ID != uint64(old):
-		return fmt.Sprint("another member is there; ", call.ErrUntouched), nil
+		return fmt.Sprint("another member is there; ", call.ErrNoMemberRemoved), nil
 	}
 	p.now = &pb.Member{ID: newID, PeerURLs: w.URLs}
 	return "", nil
@@ -81,12 +82,12 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 		"it was removed":         {twoPeers{stale: at(1, first)}, first, nil},
 		"it was repaired before": {twoPeers{stale: at(1, first), now: at(2, first)}, first, nil},
 		"it has moved, and is bad": {twoPeers{stale: learner, now: at(2, moved)}, moved,
-			node.ErrDiffers},
+			integrity.ErrDiffers},
 	} {
 		tree, removed := world.New(1, nil).AddHost(1, 0).Tree(), c.peers.now == nil
 		free := datadir.Options{Lock: func(string) error { return nil },
 			Unlock: func() error { return nil }}
-		s := Start{Machine: tree, Others: &c.peers, Logger: &c.peers, CloseDir: free.Unlock,
+		s := Start{FileSystem: tree, Peers: &c.peers, Logger: &c.peers, CloseDir: free.Unlock,
 			OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
 			Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true,
 				AdvertisePeerURLs: []string{c.advertise},
@@ -107,7 +108,7 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 				t.Errorf("%s: errors %v and %v, and the cluster has %v", name, err, again,
 					c.peers.now)
 			}
-		} else if err = errors.Join(err, s.FoundCorrupt(newID)); err != nil || who.Self != newID ||
+		} else if err = errors.Join(err, s.CheckCorruptMarker(newID)); err != nil || who.Self != newID ||
 			!r.wasVoter ||
 			!slices.Equal(c.peers.now.PeerURLs, s.AdvertisePeerURLs) {
 			t.Errorf("%s: it is %+v, and the cluster has %v: %v", name, who, c.peers.now, err)
@@ -122,7 +123,7 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 	tree := world.New(1, nil).AddHost(1, 0).Tree()
 	free := datadir.Options{Lock: func(string) error { return nil },
 		Unlock: func() error { return nil }}
-	s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,
+	s := Start{FileSystem: tree, Peers: peers, Logger: peers, CloseDir: free.Unlock,
 		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
 		Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true,
 			InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:2"}}
@@ -142,7 +143,7 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 // recorded is a cluster of format 13 that has removed every member but the one that it lists.
 type recorded struct{ twoPeers }
 
-func (p *recorded) AskToBeReplaced(_ string, _ uint64, _ port.MemberID, _ Wish) (string, error) {
+func (p *recorded) RequestReplacement(_ string, _ uint64, _ port.MemberID, _ ReplacementRequest) (string, error) {
 	return call.ErrRemovedBefore.Error(), nil
 }
 
@@ -154,7 +155,7 @@ func TestRepair_KeepsItsIDUntilItIsRemoved(t *testing.T) {
 	tree := world.New(1, nil).AddHost(1, 0).Tree()
 	free := datadir.Options{Lock: func(string) error { return nil },
 		Unlock: func() error { return nil }}
-	s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,
+	s := Start{FileSystem: tree, Peers: peers, Logger: peers, CloseDir: free.Unlock,
 		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
 		Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true, JoinExisting: true,
 			InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
@@ -169,7 +170,7 @@ func TestRepair_KeepsItsIDUntilItIsRemoved(t *testing.T) {
 		t.Fatalf("before a refusal it is %+v: %v", who, err)
 	}
 	s.openedAs = who
-	if err := s.RecordFailure(node.ErrRemoved); err != nil {
+	if err := s.RecordFailure(membership.ErrRemoved); err != nil {
 		t.Fatal(err)
 	}
 	if who, err = s.Begin(nil); err != nil || who.Self != newID {
@@ -180,15 +181,15 @@ func TestRepair_KeepsItsIDUntilItIsRemoved(t *testing.T) {
 // otherHistory is a cluster that was bootstrapped again, and lists one member at e's address.
 type otherHistory struct {
 	twoPeers
-	wishes []Wish
+	wishes []ReplacementRequest
 }
 
-func (p *otherHistory) AskToBeReplaced(
-	_ string, _ uint64, _ port.MemberID, w Wish,
+func (p *otherHistory) RequestReplacement(
+	_ string, _ uint64, _ port.MemberID, w ReplacementRequest,
 ) (string, error) {
 	p.wishes = append(p.wishes, w)
 	if w.HasData {
-		return call.ErrOtherHistory.Error(), nil
+		return call.ErrOtherClusterHistory.Error(), nil
 	}
 	return "", nil
 }
@@ -206,7 +207,7 @@ func TestRepair_SnapshotsWithoutAWALAreData(t *testing.T) {
 		tree := host.Tree()
 		free := datadir.Options{Lock: func(string) error { return nil },
 			Unlock: func() error { return nil }}
-		s := Start{Machine: tree, Others: peers, Logger: peers, CloseDir: free.Unlock,
+		s := Start{FileSystem: tree, Peers: peers, Logger: peers, CloseDir: free.Unlock,
 			OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", free) },
 			Flags: Flags{Name: "e", DataDir: "/data", RepairFromPeers: true,
 				InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
@@ -214,8 +215,8 @@ func TestRepair_SnapshotsWithoutAWALAreData(t *testing.T) {
 			t.Fatal(err)
 		}
 		who := Identity{Self: 2, Cluster: 7}
-		written := wal.Reach{Identity: who.OfLog(), Seq: 1, Last: 300}
-		reach, _, err := wal.OpenReach(tree.Disk(s.Dir.SnapshotPath()), written)
+		written := wal.Watermark{Identity: who.OfLog(), Seq: 1, Last: 300}
+		reach, _, err := wal.OpenWatermark(tree.Disk(s.Dir.SnapshotPath()), written)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -223,8 +224,8 @@ func TestRepair_SnapshotsWithoutAWALAreData(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = s.Begin(nil)
-		now, _, _ := IdentityIn(tree, "/data")
-		if !errors.Is(err, call.ErrOtherHistory) || now.Self != who.Self {
+		now, _, _ := ReadIdentity(tree, "/data")
+		if !errors.Is(err, call.ErrOtherClusterHistory) || now.Self != who.Self {
 			t.Errorf("%s: it is member %d after the requests %+v: %v", name, now.Self,
 				peers.wishes, err)
 		}
@@ -234,14 +235,14 @@ func TestRepair_SnapshotsWithoutAWALAreData(t *testing.T) {
 // addedByHand is a cluster to which the operator has added a member at e's address.
 type addedByHand struct{ twoPeers }
 
-func (*addedByHand) Inquire(string) (uint64, []*pb.Member, error) {
+func (*addedByHand) FetchMemberList(string) (uint64, []*pb.Member, error) {
 	return 7, []*pb.Member{
 		{ID: 1, Name: "a", PeerURLs: []string{"http://a:1"}, ClientURLs: []string{"http://a:2"}},
 		{ID: newID, PeerURLs: []string{"http://e:1"}},
 	}, nil
 }
 
-func (*addedByHand) AskToBeReplaced(string, uint64, port.MemberID, Wish) (string, error) {
+func (*addedByHand) RequestReplacement(string, uint64, port.MemberID, ReplacementRequest) (string, error) {
 	return call.ErrRemovedBefore.Error(), nil
 }
 
@@ -254,7 +255,7 @@ func beginBesideOldWAL(t *testing.T, old Identity) (Identity, error) {
 func besideOldWAL(t *testing.T, old Identity) *Start {
 	t.Helper()
 	s, _ := beginFounder(t, "/wal")
-	log, _, err := wal.Open(s.Machine.Disk(s.Dir.LogPath()), old.OfLog(),
+	log, _, err := wal.Open(s.FileSystem.Disk(s.Dir.LogPath()), old.OfLog(),
 		wal.Options{SegmentBytes: 1 << 16})
 	if err != nil {
 		t.Fatal(err)
@@ -263,7 +264,7 @@ func besideOldWAL(t *testing.T, old Identity) *Start {
 	if err := errors.Join(err, log.Close()); err != nil {
 		t.Fatal(err)
 	}
-	s.Others = &addedByHand{}
+	s.Peers = &addedByHand{}
 	s.Flags = Flags{Name: "e", DataDir: s.DataDir, WALDir: "/wal", JoinExisting: true,
 		RepairFromPeers: true, InitialCluster: "a=http://a:1,e=http://e:1"}
 	return s
@@ -305,7 +306,7 @@ func TestRepair_TheAdviceForARemovedMemberNamesTheWALDir(t *testing.T) {
 // The peers cannot be asked to replace a member without an id.
 func TestRepair_DoesNotWaitWhenNoFileNamesTheMember(t *testing.T) {
 	s, _ := beginFounder(t, "")
-	s.Others = &addedByHand{}
+	s.Peers = &addedByHand{}
 	s.Flags = Flags{Name: "e", DataDir: s.DataDir, JoinExisting: true, RepairFromPeers: true,
 		InitialCluster: "a=http://a:1,e=http://e:1"}
 	if _, err := s.Begin(wal.ErrCorrupt); !errors.Is(err, wal.ErrCorrupt) {

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/port"
 )
 
-// Wish is a member's request to be replaced. Its encoding has one word a line: "first", "again",
+// ReplacementRequest is a member's request to be replaced. Its encoding has one word a line: "first", "again",
 // "empty" or "history=ID", and then the URLs.
-type Wish struct {
-	// Again reports that an earlier request has an unknown outcome. Only without Recorded.
-	Again bool
+type ReplacementRequest struct {
+	// Retry reports that an earlier request has an unknown outcome. Only without Recorded.
+	Retry bool
 	// URLs are the peer URLs of the new member.
 	URLs []string
 	// Recorded requests the repair of data format 13, which the replicated state records.
@@ -30,35 +30,35 @@ var errMalformedRequest = errors.New("malformed replacement request; check that 
 	"the same version")
 
 // Encode returns the text of w.
-func (w Wish) Encode() []byte {
+func (w ReplacementRequest) Encode() []byte {
 	first := "first"
 	switch {
 	case w.Recorded && w.HasData:
 		first = fmt.Sprintf(historyToken, w.History)
 	case w.Recorded:
 		first = "empty"
-	case w.Again:
+	case w.Retry:
 		first = "again"
 	}
 	return []byte(strings.Join(append([]string{first}, w.URLs...), "\n"))
 }
 
-// DecodeWish is the inverse of Encode.
-func DecodeWish(data []byte) (w Wish, err error) {
+// DecodeReplacementRequest is the inverse of Encode.
+func DecodeReplacementRequest(data []byte) (w ReplacementRequest, err error) {
 	fields := strings.Fields(string(data))
 	if len(fields) < 2 {
-		return Wish{}, errMalformedRequest
+		return ReplacementRequest{}, errMalformedRequest
 	}
 	w.URLs = fields[1:]
 	switch fields[0] {
 	case "first":
 	case "again":
-		w.Again = true
+		w.Retry = true
 	case "empty":
 		w.Recorded = true
 	default:
 		if _, err := fmt.Sscanf(fields[0], historyToken, &w.History); err != nil {
-			return Wish{}, errMalformedRequest
+			return ReplacementRequest{}, errMalformedRequest
 		}
 		w.Recorded = true
 		w.HasData = true
@@ -67,11 +67,11 @@ func DecodeWish(data []byte) (w Wish, err error) {
 }
 
 // Replacement converts w to the request that the receiving member executes.
-func (w Wish) Replacement(old port.MemberID, strict bool) call.Replacement {
+func (w ReplacementRequest) Replacement(old port.MemberID, strict bool) call.Replacement {
 	return call.Replacement{
 		Old:      old,
 		PeerURLs: w.URLs,
-		Again:    w.Again,
+		IsRetry:  w.Retry,
 		Strict:   strict,
 		Recorded: w.Recorded,
 		HasData:  w.HasData,

@@ -8,9 +8,9 @@ import (
 // The first two texts are also those of builds before format 13.
 func TestWish_RoundTrip(t *testing.T) {
 	urls := []string{"http://a:1", "http://a:2"}
-	for word, wish := range map[string]Wish{
+	for word, wish := range map[string]ReplacementRequest{
 		"first":      {URLs: urls},
-		"again":      {URLs: urls, Again: true},
+		"again":      {URLs: urls, Retry: true},
 		"empty":      {URLs: urls, Recorded: true},
 		"history=0":  {URLs: urls, Recorded: true, HasData: true},
 		"history=ab": {URLs: urls, Recorded: true, HasData: true, History: 0xab},
@@ -19,12 +19,12 @@ func TestWish_RoundTrip(t *testing.T) {
 		if got := string(wish.Encode()); got != text {
 			t.Errorf("%+v is encoded as %q", wish, got)
 		}
-		if got, err := DecodeWish([]byte(text)); err != nil || !reflect.DeepEqual(got, wish) {
+		if got, err := DecodeReplacementRequest([]byte(text)); err != nil || !reflect.DeepEqual(got, wish) {
 			t.Errorf("%q is decoded as %+v, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{"", "first", "history=\nhttp://a:1", "other\nhttp://a:1"} {
-		if _, err := DecodeWish([]byte(text)); err == nil {
+		if _, err := DecodeReplacementRequest([]byte(text)); err == nil {
 			t.Errorf("%q is accepted", text)
 		}
 	}

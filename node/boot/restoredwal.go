@@ -5,10 +5,10 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/identity"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // Restore scripts for etcd often omit the --wal-dir that the service has. The WAL of a member that
@@ -21,20 +21,20 @@ func (s *Start) defaultWALPath() string {
 // hasRestoredWAL reports whether the data directory has the WAL of a restored member that has never
 // run, and --wal-dir has none.
 func (s *Start) hasRestoredWAL() bool {
-	if _, hasWAL := datadir.FindLog(s.Machine, s.WALDir); s.WALDir == "" || hasWAL {
+	if _, hasWAL := datadir.FindLog(s.FileSystem, s.WALDir); s.WALDir == "" || hasWAL {
 		return false
 	}
-	if _, hasWAL := datadir.FindLog(s.Machine, s.defaultWALPath()); hasWAL && s.wasSetAside() {
+	if _, hasWAL := datadir.FindLog(s.FileSystem, s.defaultWALPath()); hasWAL && s.wasSetAside() {
 		return true // as after a salvage
 	}
 	// A restore writes incarnation 1. So does a new member's first run, but its lineage file then
 	// names a cluster history.
-	watermark, err := wal.ReadReach(s.snapshotDisk())
+	watermark, err := wal.ReadWatermark(s.snapshotDisk())
 	if err != nil || watermark == nil || watermark.Incarnation != 1 || watermark.Snapshot == 0 {
 		return false
 	}
-	log := s.Machine.Disk(s.defaultWALPath())
-	found, err := lineage.Read(log, log)
+	log := s.FileSystem.Disk(s.defaultWALPath())
+	found, err := identity.Read(log, log)
 	return err == nil && found.Exists && !found.Final && found.Disk == 0
 }
 
@@ -43,11 +43,11 @@ func (s *Start) hasRestoredWAL() bool {
 func (s *Start) moveRestoredWAL() error {
 	target := filepath.Join(s.WALDir, datadir.LogName)
 	tmp := target + ".tmp"
-	if err := errors.Join(s.Machine.RemoveAll(tmp), s.Machine.MakeDir(tmp)); err != nil {
+	if err := errors.Join(s.FileSystem.RemoveAll(tmp), s.FileSystem.MakeDir(tmp)); err != nil {
 		return err
 	}
-	from := s.Machine.Disk(s.defaultWALPath())
-	to := s.Machine.Disk(tmp)
+	from := s.FileSystem.Disk(s.defaultWALPath())
+	to := s.FileSystem.Disk(tmp)
 	names, err := from.List()
 	if err != nil {
 		return err
@@ -60,12 +60,12 @@ func (s *Start) moveRestoredWAL() error {
 	if err := to.SyncDir(); err != nil {
 		return err
 	}
-	_ = s.Machine.Remove(target) // it is missing or empty; otherwise Move fails
-	if err := s.Machine.Move(tmp, target); err != nil {
+	_ = s.FileSystem.Remove(target) // it is missing or empty; otherwise Move fails
+	if err := s.FileSystem.Move(tmp, target); err != nil {
 		return err
 	}
 	s.Logger.Log(port.Info, "moved the WAL of the restored member to --wal-dir", "wal-dir", s.WALDir)
-	return s.Machine.RemoveAll(s.defaultWALPath())
+	return s.FileSystem.RemoveAll(s.defaultWALPath())
 }
 
 func copyFile(from, to port.Disk, name string) error {

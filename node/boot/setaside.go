@@ -4,19 +4,19 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 func (s *Start) setAsideMarker() string { return filepath.Join(s.DataDir, datadir.SetAsideName) }
 
 // wasSetAside reports that no member has served here since the data was set aside.
-func (s *Start) wasSetAside() bool { return s.Machine.Exists(s.setAsideMarker()) }
+func (s *Start) wasSetAside() bool { return s.FileSystem.Exists(s.setAsideMarker()) }
 
 // enforceSetAside refuses a bootstrap in place of a restore or a join that did not happen. A shadow
 // may bootstrap, as it serves only its source's data.
 func (s *Start) enforceSetAside(ident Identity) error {
-	if len(ident.Founding) == 0 || s.Shadow || !s.wasSetAside() {
+	if len(ident.InitialMembers) == 0 || s.Shadow || !s.wasSetAside() {
 		return nil
 	}
 	return s.refuseEmptyWAL(func() error {
@@ -29,15 +29,15 @@ func (s *Start) enforceSetAside(ident Identity) error {
 
 // checkOldWAL refuses restored data beside a --wal-dir that the set-aside was not given.
 func (s *Start) checkOldWAL() error {
-	if s.WALDir == "" || !s.wasSetAside() || datadir.WALDirOf(s.Machine, s.DataDir) != "" {
+	if s.WALDir == "" || !s.wasSetAside() || datadir.WALDirOf(s.FileSystem, s.DataDir) != "" {
 		return nil
 	}
-	inside, hasInside := datadir.FindLog(s.Machine, s.defaultWALPath())
-	outside, hasOutside := datadir.FindLog(s.Machine, s.WALDir)
+	inside, hasInside := datadir.FindLog(s.FileSystem, s.defaultWALPath())
+	outside, hasOutside := datadir.FindLog(s.FileSystem, s.WALDir)
 	if !hasInside || !hasOutside {
 		return nil
 	}
-	found, err := lineage.Read(s.Machine.Disk(inside), s.Machine.Disk(outside))
+	found, err := identity.Read(s.FileSystem.Disk(inside), s.FileSystem.Disk(outside))
 	if err == nil && found.Exists && !found.Degraded {
 		return nil // moveRestoredWAL was interrupted after its copy
 	}
@@ -49,5 +49,5 @@ func (s *Start) clearSetAside() error {
 	if !s.wasSetAside() {
 		return nil
 	}
-	return s.Machine.Remove(s.setAsideMarker())
+	return s.FileSystem.Remove(s.setAsideMarker())
 }

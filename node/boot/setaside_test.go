@@ -5,10 +5,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -67,8 +67,8 @@ func (f flakyFile) ReadAt(p []byte, offset int64) (int, error) {
 // An unreadable WAL may have data, but Open may then read it, and start an empty member.
 func TestBegin_AReadErrorEvadesNoRefusal(t *testing.T) {
 	for name, forbid := range map[string]func(*Start) error{
-		"set-aside": func(s *Start) error { return s.Machine.Write(s.setAsideMarker(), "") },
-		"verdict":   func(s *Start) error { return s.RecordFailure(node.ErrBootstrapped) },
+		"set-aside": func(s *Start) error { return s.FileSystem.Write(s.setAsideMarker(), "") },
+		"verdict":   func(s *Start) error { return s.RecordFailure(membership.ErrBootstrapped) },
 	} {
 		for failAt := 1; ; failAt++ {
 			s, m := startWithEmptyWAL(t)
@@ -94,12 +94,12 @@ func TestRecordFailure_AReadErrorLosesNoVerdict(t *testing.T) {
 	for failAt, reached := 1, true; reached; failAt++ {
 		s, m := startWithEmptyWAL(t)
 		m.left = failAt
-		if err := s.RecordFailure(node.ErrRemoved); err != nil {
+		if err := s.RecordFailure(membership.ErrRemoved); err != nil {
 			t.Fatal(err)
 		}
 		reached = m.left <= 0
 		m.left = 0
-		if _, err := s.Begin(nil); !errors.Is(err, node.ErrBootstrapped) {
+		if _, err := s.Begin(nil); !errors.Is(err, membership.ErrBootstrapped) {
 			t.Errorf("operation %d has failed, and the next start gives %v", failAt, err)
 		}
 	}
@@ -114,7 +114,7 @@ func startWithEmptyWAL(t *testing.T) (*Start, *flakyMachine) {
 	host := world.New(1, nil).AddHost(1, 0)
 	host.Begin()
 	m := &flakyMachine{Tree: host.Tree()}
-	s := &Start{Machine: m, Logger: &twoPeers{},
+	s := &Start{FileSystem: m, Logger: &twoPeers{},
 		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(m, dir, free) },
 		Flags: Flags{Name: "a", DataDir: dir, AdvertisePeerURLs: []string{"http://a:1"},
 			InitialCluster: "a=http://a:1,b=http://b:1,c=http://c:1"}}

@@ -7,10 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // Only a peer can detect that a member's disk is wrongly empty or old. That peer may be down at the
@@ -32,9 +33,9 @@ func (v *verdict) Error() string { return v.reason }
 // Unwrap lets callers treat the refusal as they treated the original failure.
 func (v *verdict) Unwrap() error {
 	if v.empty {
-		return node.ErrBootstrapped
+		return membership.ErrBootstrapped
 	}
-	return node.ErrStaleData
+	return core.ErrStaleData
 }
 
 // verdictPath is inside member/ in every layout, so that the verdict moves with its data.
@@ -47,19 +48,19 @@ func (s *Start) verdictPath() string {
 func (s *Start) RecordFailure(failure error) error {
 	v := verdict{cluster: s.openedAs.Cluster, member: s.openedAs.Self}
 	switch {
-	case errors.Is(failure, node.ErrStaleData):
-	case errors.Is(failure, node.ErrBootstrapped):
+	case errors.Is(failure, core.ErrStaleData):
+	case errors.Is(failure, membership.ErrBootstrapped):
 		v.empty = true
-	case !errors.Is(failure, node.ErrRemoved) || s.readsData():
+	case !errors.Is(failure, membership.ErrRemoved) || s.readsData():
 		return nil
-	case len(s.openedAs.Founding) > 1:
+	case len(s.openedAs.InitialMembers) > 1:
 		v.empty = true // the flags name a member that has been replaced since
 	case s.RepairFromPeers:
 		v.empty = true // the next start may join as the member that was added in its place
 	default:
 		return nil
 	}
-	v.reason = s.Ended(failure).Error()
+	v.reason = s.ExplainHalt(failure).Error()
 	return s.writeVerdict(v)
 }
 
@@ -75,24 +76,24 @@ func (s *Start) recordLoss(cluster uint64, old port.MemberID, damage error) erro
 	}
 	reason := fmt.Sprintf("member %x %v, and its data is missing. Put its data directory back, or "+
 		"start it with --repair-from-peers while a quorum of its cluster runs"+seeReplace,
-		uint64(old), node.ErrBootstrapped)
+		uint64(old), membership.ErrBootstrapped)
 	return s.writeVerdict(verdict{cluster: cluster, member: old, empty: true, reason: reason})
 }
 
 // emptyWAL returns false if in doubt.
-func (s *Start) emptyWAL() bool { return !walHasData(s.Machine.Disk(s.Dir.LogPath())) }
+func (s *Start) emptyWAL() bool { return !walHasData(s.FileSystem.Disk(s.Dir.LogPath())) }
 
 // readsData returns false if in doubt. A verdict on an empty WAL does not apply to one with data.
 func (s *Start) readsData() bool {
-	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
+	hasData, err := inspectWAL(s.FileSystem.Disk(s.Dir.LogPath()))
 	return hasData && err == nil
 }
 
 // readsEmpty is emptyWAL for a repair. It returns the errors that are neither damage nor another
 // member's or build's WAL, as the repair cannot decide without that read.
 func (s *Start) readsEmpty() (bool, error) {
-	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
-	if err == nil || isDamage(s.Machine, err) || errors.Is(err, wal.ErrIdentity) ||
+	hasData, err := inspectWAL(s.FileSystem.Disk(s.Dir.LogPath()))
+	if err == nil || isDamage(s.FileSystem, err) || errors.Is(err, wal.ErrIdentity) ||
 		errors.Is(err, wal.ErrFormat) {
 		return !hasData, nil
 	}
@@ -102,10 +103,10 @@ func (s *Start) readsEmpty() (bool, error) {
 // refuseEmptyWAL returns refusal unless the WAL certainly has data. A read error must not count as
 // data: it may have passed by the time of Open, and the member would then start empty.
 func (s *Start) refuseEmptyWAL(refusal func() error) error {
-	hasData, err := inspectWAL(s.Machine.Disk(s.Dir.LogPath()))
+	hasData, err := inspectWAL(s.FileSystem.Disk(s.Dir.LogPath()))
 	switch {
 	case err != nil:
-		return s.WaysOn(fmt.Errorf("read the WAL: %w", err))
+		return s.WithAdvice(fmt.Errorf("read the WAL: %w", err))
 	case hasData:
 		return nil
 	}
@@ -114,12 +115,12 @@ func (s *Start) refuseEmptyWAL(refusal func() error) error {
 
 func (s *Start) writeVerdict(v verdict) error {
 	text := fmt.Sprintf(verdictHeader, v.cluster, uint64(v.member), v.empty) + v.reason + "\n"
-	return datadir.WriteNote(s.Machine, s.verdictPath(), text)
+	return datadir.WriteNote(s.FileSystem, s.verdictPath(), text)
 }
 
-func (s *Start) readVerdict() (*verdict, error) { return readVerdictAt(s.Machine, s.verdictPath()) }
+func (s *Start) readVerdict() (*verdict, error) { return readVerdictAt(s.FileSystem, s.verdictPath()) }
 
-func readVerdictAt(m Machine, path string) (*verdict, error) {
+func readVerdictAt(m FileSystem, path string) (*verdict, error) {
 	text, err := datadir.ReadNote(m, path)
 	if err != nil {
 		return nil, err
@@ -146,7 +147,7 @@ func (s *Start) enforceVerdict(ident Identity) error {
 	}
 	sameMember := ident.Self == v.member && ident.Cluster == v.cluster
 	switch {
-	case v.empty && (sameMember || len(ident.Founding) > 0):
+	case v.empty && (sameMember || len(ident.InitialMembers) > 0):
 		return s.refuseEmptyWAL(func() error {
 			return fmt.Errorf("%w. An earlier start recorded this. If the quorum is lost for good, "+
 				"see docs/disaster-recovery.md#recover-from-quorum-loss. %s", v, s.markerAdvice())
@@ -164,8 +165,8 @@ func (s *Start) enforceVerdict(ident Identity) error {
 }
 
 func (s *Start) clearVerdict() error {
-	if !s.Machine.Exists(s.verdictPath()) {
+	if !s.FileSystem.Exists(s.verdictPath()) {
 		return nil
 	}
-	return s.Machine.Remove(s.verdictPath())
+	return s.FileSystem.Remove(s.verdictPath())
 }

@@ -19,13 +19,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/internal/shellword"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/shellword"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // Flags are the settings that affect a start. They may differ between runs.
@@ -37,19 +38,19 @@ type Flags struct {
 	// Reachable is set if AdvertisePeerURLs were chosen for peers to dial. The only initial member
 	// then listens for them before it bootstraps.
 	Reachable bool
-	// Nameless is set if the members were discovered, and each knows only its own name.
-	Nameless bool
+	// Discovered is set if the members were discovered, and each knows only its own name.
+	Discovered bool
 	// JoinExisting is --initial-cluster-state=existing.
 	JoinExisting, ForceNewCluster, RepairFromPeers bool
 	// RepairCommand is the command that starts this member with --repair-from-peers, if known.
 	RepairCommand string
-	// Patience is the request timeout.
-	Patience time.Duration
+	// Timeout is the request timeout.
+	Timeout time.Duration
 	// Resolve resolves a host and port to an address. It may be nil.
 	Resolve func(hostPort string) (string, error)
 }
 
-// ForRestart returns the flags for a restart within the process, such as after node.ErrReopen.
+// ForRestart returns the flags for a restart within the process, such as after core.ErrReopen.
 // cmd/detcd and the simulator both use it.
 //
 // They are the operator's flags, unchanged. Only the data directory records that a setting has
@@ -58,8 +59,8 @@ func (f Flags) ForRestart() Flags {
 	return f
 }
 
-// Machine is the file system of the member's host.
-type Machine interface {
+// FileSystem is the file system of the member's host.
+type FileSystem interface {
 	datadir.Files
 	// Disk returns the files of a directory, which is created with its first file.
 	Disk(dir string) port.Disk
@@ -67,15 +68,15 @@ type Machine interface {
 	Unreadable(err error) bool
 }
 
-// Others is a client for the other members' peer URLs, used before this member has joined.
+// Peers is a client for the other members' peer URLs, used before this member has joined.
 type Others interface {
 	// Prepare is called before the first request. An error fails the start.
 	Prepare() error
-	// Inquire returns a peer's cluster id and member list.
-	Inquire(url string) (cluster uint64, members []*pb.Member, err error)
-	// AskToBeReplaced requests a new member in place of old. resp is empty on success, and
+	// FetchMemberList returns a peer's cluster id and member list.
+	FetchMemberList(url string) (cluster uint64, members []*pb.Member, err error)
+	// RequestReplacement requests a new member in place of old. resp is empty on success, and
 	// otherwise the reason for the refusal.
-	AskToBeReplaced(url string, cluster uint64, old port.MemberID, w Wish) (resp string, err error)
+	RequestReplacement(url string, cluster uint64, old port.MemberID, w ReplacementRequest) (resp string, err error)
 	// Wait sleeps between two rounds of requests. An error fails the start.
 	Wait(time.Duration) error
 	// Now returns the monotonic time.
@@ -85,11 +86,11 @@ type Others interface {
 // Start is one start of a member.
 type Start struct {
 	Flags
-	Machine Machine
-	Others  Others
-	Logger  port.Logger
-	// Means are the resources for finding the intact part of refused data.
-	Means offline.Means
+	FileSystem FileSystem
+	Peers      Others
+	Logger     port.Logger
+	// Resources are the resources for finding the intact part of refused data.
+	Resources offline.Resources
 	// OpenDir opens the data directory. It is called again after the data is replaced.
 	OpenDir func() (*datadir.Dir, error)
 	// CloseDir closes it.
@@ -119,8 +120,8 @@ type Start struct {
 type Identity struct {
 	Self    port.MemberID
 	Cluster uint64
-	// Founding lists the initial members of a new cluster, and Joins the peers in a running one.
-	Founding, Joins []node.Peer
+	// InitialMembers lists the initial members of a new cluster, and Joins the peers in a running one.
+	InitialMembers, Joins []core.Peer
 	// Used is set if a peer lists this member as started. Either its data is lost, or the peer lags
 	// and still lists a former member at the same address.
 	Used bool
@@ -134,7 +135,7 @@ func (s *Start) Begin(damage error) (ident Identity, err error) {
 		return ident, err
 	}
 	err = s.open()
-	if errors.Is(err, datadir.ErrWALPlace) {
+	if errors.Is(err, datadir.ErrWALLocation) {
 		err = s.openWithoutWAL(err)
 	}
 	if err == nil {
@@ -154,10 +155,10 @@ func (s *Start) Begin(damage error) (ident Identity, err error) {
 // which would leave files behind.
 func (s *Start) checkNested() error {
 	nested := filepath.Join(s.DataDir, datadir.NestedName)
-	if !s.Machine.Exists(nested) || !datadir.HoldsMember(s.Machine, nested) {
+	if !s.FileSystem.Exists(nested) || !datadir.HoldsMember(s.FileSystem, nested) {
 		return nil
 	}
-	if datadir.HoldsMember(s.Machine, s.DataDir) {
+	if datadir.HoldsMember(s.FileSystem, s.DataDir) {
 		s.Logger.Log(port.Warn, "ignoring another member's data in a subdirectory",
 			"data-dir", s.DataDir, "ignored", nested)
 		return nil
@@ -170,7 +171,7 @@ func (s *Start) checkNested() error {
 func (s *Start) open() error {
 	dir, err := s.OpenDir()
 	if errors.Is(err, datadir.ErrStockEtcd) && s.OpenEtcd != nil &&
-		datadir.HoldsEtcd(s.Machine, s.DataDir) {
+		datadir.HoldsEtcd(s.FileSystem, s.DataDir) {
 		if err = s.takeOver(err); err == nil {
 			dir, err = s.OpenDir()
 		}
@@ -217,7 +218,7 @@ func (s *Start) identify(damage error) (ident Identity, err error) {
 		ident, err = s.fetchIdentity()
 		return s.keepInterruptedID(ident), err
 	}
-	if ident, err = s.Founders(); err != nil {
+	if ident, err = s.InitialMembers(); err != nil {
 		return ident, err
 	}
 	s.Logger.Log(port.Info, "starting a new member", "data-dir", s.DataDir, "initial-cluster", s.InitialCluster)
@@ -228,23 +229,23 @@ func (s *Start) identify(damage error) (ident Identity, err error) {
 // still be uninitialized. With --initial-cluster-state=existing they only list the peers to query:
 // the member may have lost its data, and its first start on the empty disk has written IDENTITY.
 func (s *Start) withInitialMembers(ident Identity) Identity {
-	initial, err := s.Founders()
+	initial, err := s.InitialMembers()
 	switch {
 	case err != nil || initial.Self != ident.Self || initial.Cluster != ident.Cluster:
 	case !s.JoinExisting:
 		return initial
 	case len(ident.Joins) == 0:
-		isSelf := func(p node.Peer) bool { return p.ID == ident.Self }
-		ident.Joins = slices.DeleteFunc(initial.Founding, isSelf)
+		isSelf := func(p core.Peer) bool { return p.ID == ident.Self }
+		ident.Joins = slices.DeleteFunc(initial.InitialMembers, isSelf)
 	}
 	return ident
 }
 
 // Open opens the member, and then records its identity in the directory. If the member refuses to
 // start, the error includes recovery advice.
-func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Member, error) {
+func (s *Start) Open(ident Identity, c core.Config, ports node.Ports) (*node.Member, error) {
 	s.openedAs = ident
-	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.Lived = ident.Self, ident.Cluster, ident.Founding, ident.Joins, s.hasRunBefore()
+	c.ID, c.ClusterID, c.Bootstrap, c.Joins, c.HasRun = ident.Self, ident.Cluster, ident.InitialMembers, ident.Joins, s.hasRunBefore()
 	if s.Reachable {
 		c.BootstrapDelay = 2 * links.RedialPeriod
 	}
@@ -255,15 +256,15 @@ func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Mem
 		return nil, err
 	}
 	if err := s.forceNewCluster(&c, ports); err != nil {
-		return nil, s.WaysOn(err)
+		return nil, s.WithAdvice(err)
 	}
 	m, err := node.Open(c, ports)
 	if err != nil {
-		return nil, s.WaysOn(err)
+		return nil, s.WithAdvice(err)
 	}
 	// The WAL has confirmed the identity from the flags, so it can now be recorded.
 	if !s.identityKnown || s.identityFileMissing {
-		err = WriteIdentity(s.Machine, s.Dir.Notes(), ident)
+		err = WriteIdentity(s.FileSystem, s.Dir.Notes(), ident)
 	}
 	if err == nil {
 		err = s.Dir.Opened()
@@ -279,10 +280,12 @@ func (s *Start) Open(ident Identity, c node.Config, ports node.Ports) (*node.Mem
 
 // hasRunBefore reports whether a member has run in this data directory. detcd 0.1.0 did not record
 // that, so in its directories a known identity implies it.
-func (s *Start) hasRunBefore() bool { return s.Dir.Lived() || s.identityKnown && s.Dir.Early() }
+func (s *Start) hasRunBefore() bool {
+	return s.Dir.HasRun() || s.identityKnown && s.Dir.PredatesWatermark()
+}
 
 // Data returns the contents of a member's directories, for package offline.
-func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.Logger) *offline.Data {
+func Data(m FileSystem, dataDir, walDir string, log, snapshots string, logger port.Logger) *offline.Data {
 	metadataDir := datadir.FindNotes(m, dataDir)
 	return &offline.Data{
 		Log: m.Disk(log), Snapshots: m.Disk(snapshots), Dir: dataDir, LogDir: walDir,
@@ -294,16 +297,18 @@ func Data(m Machine, dataDir, walDir string, log, snapshots string, logger port.
 
 // data returns Data for this member.
 func (s *Start) data() *offline.Data {
-	data := Data(s.Machine, s.DataDir, s.WALDir, s.Dir.LogPath(), s.Dir.SnapshotPath(), s.Logger)
-	data.Means = s.Means
+	data := Data(s.FileSystem, s.DataDir, s.WALDir, s.Dir.LogPath(), s.Dir.SnapshotPath(), s.Logger)
+	data.Resources = s.Resources
 	return data
 }
 
 // isDamage reports whether an error means that data on disk is corrupt or unreadable.
-func isDamage(m Machine, err error) bool { return errors.Is(err, wal.ErrCorrupt) || m.Unreadable(err) }
+func isDamage(m FileSystem, err error) bool {
+	return errors.Is(err, wal.ErrCorrupt) || m.Unreadable(err)
+}
 
-// OthersAt returns other members' directories, for comparing logs.
-func OthersAt(m Machine, paths []string) offline.Others {
+// OtherDataDirs returns other members' directories, for comparing logs.
+func OtherDataDirs(m FileSystem, paths []string) offline.Others {
 	return offline.Others{Paths: paths, Find: func(path string) (port.Disk, string, error) {
 		dir, ok := datadir.FindLog(m, path)
 		if !ok {

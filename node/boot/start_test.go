@@ -7,9 +7,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -23,7 +23,7 @@ func TestBegin_ExistingNeverBootstraps(t *testing.T) {
 		host.Begin()
 		tree := host.Tree()
 		unlocked := datadir.Options{Lock: func(string) error { return nil }}
-		s := &Start{Machine: tree, Logger: &twoPeers{}, Others: &twoPeers{awayUntil: 1},
+		s := &Start{FileSystem: tree, Logger: &twoPeers{}, Peers: &twoPeers{awayUntil: 1},
 			OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", unlocked) },
 			Flags: Flags{Name: "a", DataDir: "/data", AdvertisePeerURLs: []string{"http://a:1"},
 				InitialCluster: "a=http://a:1,b=http://b:1,c=http://c:1"}}
@@ -36,7 +36,7 @@ func TestBegin_ExistingNeverBootstraps(t *testing.T) {
 		}
 		s.JoinExisting = existing
 		who, err := s.Begin(nil)
-		if err != nil || who.Self != first.Self || len(who.Founding) != want.founding ||
+		if err != nil || who.Self != first.Self || len(who.InitialMembers) != want.founding ||
 			len(who.Joins) != want.joins {
 			t.Errorf("existing=%v: the restart returns %+v, %v; want %+v", existing, who, err, want)
 		}
@@ -50,7 +50,7 @@ type listing struct {
 	name string // of that member, if it has started
 }
 
-func (l *listing) Inquire(url string) (uint64, []*pb.Member, error) {
+func (l *listing) FetchMemberList(url string) (uint64, []*pb.Member, error) {
 	members := []*pb.Member{{ID: l.ids[url], PeerURLs: []string{"http://e:1"}}}
 	members[0].Name = l.name
 	members[0].ClientURLs = strings.Fields(l.name)
@@ -63,7 +63,7 @@ func (l *listing) Inquire(url string) (uint64, []*pb.Member, error) {
 func TestFindSuccessor_NeedsAMajority(t *testing.T) {
 	const old = 2
 	for atB, want := range map[uint64]bool{old: false, newID: true} {
-		s := Start{Others: &listing{ids: map[string]uint64{"http://a:1": newID, "http://b:1": atB}},
+		s := Start{Peers: &listing{ids: map[string]uint64{"http://a:1": newID, "http://b:1": atB}},
 			Flags: Flags{Name: "e", InitialCluster: "a=http://a:1,b=http://b:1,e=http://e:1"}}
 		who, err := s.findSuccessor(wal.Identity{Cluster: 7, Member: old})
 		if err != nil || (who != nil) != want {
@@ -79,7 +79,7 @@ func TestBegin_AnInterruptedJoinKeepsItsID(t *testing.T) {
 	tree := host.Tree()
 	peers := &listing{twoPeers{round: 1}, map[string]uint64{"http://a:1": 2}, "e"}
 	unlocked := datadir.Options{Lock: func(string) error { return nil }}
-	s := &Start{Machine: tree, Logger: peers, Others: peers,
+	s := &Start{FileSystem: tree, Logger: peers, Peers: peers,
 		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", unlocked) },
 		Flags: Flags{Name: "e", DataDir: "/data", JoinExisting: true,
 			InitialCluster: "a=http://a:1,e=http://e:1"}}
@@ -103,9 +103,9 @@ type lists struct {
 	asked []port.MemberID // to be replaced
 }
 
-func (l *lists) Inquire(url string) (uint64, []*pb.Member, error) { return 7, l.at[url], nil }
+func (l *lists) FetchMemberList(url string) (uint64, []*pb.Member, error) { return 7, l.at[url], nil }
 
-func (l *lists) AskToBeReplaced(_ string, _ uint64, old port.MemberID, _ Wish) (string, error) {
+func (l *lists) RequestReplacement(_ string, _ uint64, old port.MemberID, _ ReplacementRequest) (string, error) {
 	l.asked = append(l.asked, old)
 	return "", errors.New("no response")
 }
@@ -124,7 +124,7 @@ func TestRepair_SparesAMemberThatHasMovedAway(t *testing.T) {
 	host.Begin()
 	tree := host.Tree()
 	unlocked := datadir.Options{Lock: func(string) error { return nil }}
-	s := &Start{Machine: tree, Logger: peers, Others: peers,
+	s := &Start{FileSystem: tree, Logger: peers, Peers: peers,
 		OpenDir: func() (*datadir.Dir, error) { return datadir.Open(tree, "/data", unlocked) },
 		Flags: Flags{Name: "e", DataDir: "/data", JoinExisting: true, RepairFromPeers: true,
 			InitialCluster: "a=http://a:1,b=http://b:1,m=http://moved:1,e=http://e:1"}}

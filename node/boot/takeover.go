@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -70,7 +70,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 		return refuse(err)
 	}
 	defer func() { err = errors.Join(err, etcd.Close()) }()
-	hasDetcdFiles := datadir.HoldsDetcd(s.Machine, s.DataDir)
+	hasDetcdFiles := datadir.HoldsDetcd(s.FileSystem, s.DataDir)
 	if err := etcd.checkTakeover(hasDetcdFiles); err != nil {
 		return refuse(err)
 	}
@@ -78,7 +78,7 @@ func (s *Start) takeOver(refusal error) (err error) {
 	// The alarm may be in the WAL only, so it is not known before the state is built.
 	frozen := false
 	opts := etcd.Restoration
-	opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
+	opts.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 		state, err := etcd.State(b)
 		frozen = err == nil && state.Corrupt(0)
 		if frozen && !etcd.Restored {
@@ -88,10 +88,10 @@ func (s *Start) takeOver(refusal error) (err error) {
 	}
 	var revision int64
 	write := func(d *datadir.Dir) (err error) {
-		revision, err = Restore(s.Machine, d, opts)
+		revision, err = Restore(s.FileSystem, d, opts)
 		return err
 	}
-	kept, err := datadir.TakeOver(s.Machine, s.DataDir, etcd.WALDir, write)
+	kept, err := datadir.TakeOver(s.FileSystem, s.DataDir, etcd.WALDir, write)
 	if errors.Is(err, errFrozen) {
 		return wrongDir(err)
 	} else if errors.Is(err, errors.ErrUnsupported) {
@@ -112,14 +112,14 @@ func (s *Start) takeOver(refusal error) (err error) {
 
 // checkTakeover returns an error if taking the directory over may be unsafe.
 func (e *Etcd) checkTakeover(hasDetcdFiles bool) error {
-	self := slices.IndexFunc(e.Who.Founding, func(p node.Peer) bool { return p.ID == e.Who.Self })
-	switch members := len(e.Who.Founding); {
+	self := slices.IndexFunc(e.Identity.InitialMembers, func(p core.Peer) bool { return p.ID == e.Identity.Self })
+	switch members := len(e.Identity.InitialMembers); {
 	case hasDetcdFiles && !e.Restored:
 		return errors.New("member/ also contains detcd files, so you must choose which data to keep")
 	case members > 1 && !e.Restored:
 		return fmt.Errorf("according to its WAL the cluster may have %d members, and another "+
 			"member may have later entries", members)
-	case self < 0 || len(e.Who.Founding[self].PeerURLs) == 0:
+	case self < 0 || len(e.Identity.InitialMembers[self].PeerURLs) == 0:
 		return errors.New("its member was removed, or has not joined its cluster yet")
 	}
 	return nil

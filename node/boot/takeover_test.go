@@ -3,25 +3,25 @@ package boot
 import (
 	"testing"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 func TestTakeover_OnlyWhereNobodyElseMayHaveMore(t *testing.T) {
-	self, other := node.Peer{ID: 1, PeerURLs: []string{"http://a:1"}}, node.Peer{ID: 2}
+	self, other := core.Peer{ID: 1, PeerURLs: []string{"http://a:1"}}, core.Peer{ID: 2}
 	for what, c := range map[string]struct {
-		members               []node.Peer
+		members               []core.Peer
 		restored, both, taken bool
 	}{
-		"the only member":             {[]node.Peer{self}, false, false, true},
-		"one of two":                  {[]node.Peer{self, other}, false, false, false},
-		"one of two, just restored":   {[]node.Peer{self, other}, true, false, true},
-		"a removed member":            {[]node.Peer{other}, false, false, false},
+		"the only member":             {[]core.Peer{self}, false, false, true},
+		"one of two":                  {[]core.Peer{self, other}, false, false, false},
+		"one of two, just restored":   {[]core.Peer{self, other}, true, false, true},
+		"a removed member":            {[]core.Peer{other}, false, false, false},
 		"one that has not joined yet": {nil, false, false, false},
-		"a restore over detcd's data": {[]node.Peer{self}, true, true, true},
-		"etcd has run among it":       {[]node.Peer{self}, false, true, false},
+		"a restore over detcd's data": {[]core.Peer{self}, true, true, true},
+		"etcd has run among it":       {[]core.Peer{self}, false, true, false},
 	} {
 		e := Etcd{Restored: c.restored}
-		e.Who = Identity{Self: self.ID, Founding: c.members}
+		e.Identity = Identity{Self: self.ID, InitialMembers: c.members}
 		if err := e.checkTakeover(c.both); (err == nil) != c.taken {
 			t.Errorf("%s: %v", what, err)
 		}

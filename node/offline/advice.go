@@ -7,52 +7,54 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/detcd/detcd/internal/shellword"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/shellword"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // This file describes the salvageable data of a directory that startup rejects, and the `detcdutl
 // restore` command that copies it to a new directory.
 
-// EndsEarly reports whether err means that the WAL is valid, but ends before its watermark.
-func EndsEarly(err error) bool {
+// IsShortWAL reports whether err means that the WAL is valid, but ends before its watermark.
+func IsShortWAL(err error) bool {
 	var c *wal.CorruptError
 	return errors.As(err, &c) && c.Short
 }
 
-// Intact is the salvageable part of a damaged data directory.
-type Intact struct {
+// Salvageable is the salvageable part of a damaged data directory.
+type Salvageable struct {
 	data    *Data
 	salvage *Salvage // nil if nothing can be salvaged
 }
 
-// ReadIntact reads the salvageable data.
-func (d *Data) ReadIntact() *Intact {
-	salvage, err := ReadIntact(node.Config{Limits: d.Limits}, d.ports())
+// ReadSalvageable reads the salvageable data.
+func (d *Data) ReadSalvageable() *Salvageable {
+	salvage, err := ReadIntact(core.Config{Limits: d.Limits}, d.ports())
 	if err != nil {
-		return &Intact{data: d}
+		return &Salvageable{data: d}
 	}
 	salvage.Close()
-	return &Intact{d, salvage}
+	return &Salvageable{d, salvage}
 }
 
 // HasKeys reports whether any write can be salvaged.
-func (i *Intact) HasKeys() bool { return i.salvage != nil && i.salvage.Revision > 1 }
+func (i *Salvageable) HasKeys() bool { return i.salvage != nil && i.salvage.Revision > 1 }
 
 // Others returns all members except the data's owner.
-func (i *Intact) Others() []statemachine.MemberInfo {
+func (i *Salvageable) Others() []logentry.MemberInfo {
 	if i.salvage == nil {
 		return nil
 	}
-	return MembersBut(i.salvage.Members, uint64(i.salvage.Member))
+	return MembersExcept(i.salvage.Members, uint64(i.salvage.Member))
 }
 
 // InitialCluster returns the --initial-cluster value for all members. name is the owner's --name.
-func (i *Intact) InitialCluster(name string) string {
+func (i *Salvageable) InitialCluster(name string) string {
 	var entries []string
 	for _, m := range i.salvage.Members {
 		// an unstarted member has no name; any will do
@@ -68,10 +70,10 @@ func (i *Intact) InitialCluster(name string) string {
 }
 
 // newDir returns the target directory of restoreCommand.
-func (i *Intact) newDir() string { return filepath.Clean(i.data.Dir) + ".intact" }
+func (i *Salvageable) newDir() string { return filepath.Clean(i.data.Dir) + ".intact" }
 
 // restoreCommand returns the command that salvages the data.
-func (i *Intact) restoreCommand() string {
+func (i *Salvageable) restoreCommand() string {
 	from := shellword.Quote(i.data.Dir)
 	if i.data.LogDir != "" {
 		from += " --from-wal-dir " + shellword.Quote(i.data.LogDir)
@@ -83,8 +85,8 @@ func (i *Intact) restoreCommand() string {
 	return fmt.Sprintf("`detcdutl restore --from %s --data-dir %s --to-revision %d%s`", from, shellword.Quote(i.newDir()), i.salvage.Revision, drop)
 }
 
-// Say returns recovery advice, to be appended to an error message.
-func (i *Intact) Say() string {
+// Advice returns recovery advice, to be appended to an error message.
+func (i *Salvageable) Advice() string {
 	if !i.HasKeys() {
 		return "No keys can be salvaged. Restore a backup: `detcdutl snapshot restore FILE " +
 			"--data-dir NEW` (see docs/backup-restore.md#restore-from-a-snapshot-file)"
@@ -110,7 +112,7 @@ func withDropAdvice(err error) error {
 
 // isMissingFile reports whether err is caused by a missing file.
 func isMissingFile(err error) bool {
-	return errors.Is(err, port.ErrNotExist) || errors.Is(err, node.ErrLogMissing)
+	return errors.Is(err, port.ErrNotExist) || errors.Is(err, raftlog.ErrLogMissing)
 }
 
 // withSalvageAdvice adds recovery advice to an error about damaged or missing data.
@@ -118,14 +120,14 @@ func (d *Data) withSalvageAdvice(err error) error {
 	if !d.Damaged(err) && !isMissingFile(err) {
 		return err
 	}
-	intact := d.ReadIntact()
+	intact := d.ReadSalvageable()
 	if errors.As(err, new(*LostError)) && (intact.salvage == nil || intact.salvage.Loss.Any()) {
 		return withDropAdvice(err) // the WAL does not have the values either
 	}
 	if isMissingFile(err) && !intact.HasKeys() {
 		return err // the directory may never have had data
 	}
-	return fmt.Errorf("%w. %s", err, intact.Say())
+	return fmt.Errorf("%w. %s", err, intact.Advice())
 }
 
 // diskWithoutWatermark is a snapshot disk that hides the WAL's watermark file.
@@ -133,20 +135,20 @@ type diskWithoutWatermark struct{ port.Disk }
 
 // Open implements port.Disk.
 func (d diskWithoutWatermark) Open(name string) (port.File, error) {
-	if name == wal.ReachName {
+	if name == wal.WatermarkName {
 		return nil, fmt.Errorf("%s: %w", name, port.ErrNotExist)
 	}
 	return d.Disk.Open(name)
 }
 
-// Early describes a WAL that ends before its watermark, as in a copy made while the member was
+// ShortWAL describes a WAL that ends before its watermark, as in a copy made while the member was
 // running. A member refuses to start with it, because acknowledged entries may be missing. It can
 // still be read, or used for a new cluster.
-type Early struct {
+type ShortWAL struct {
 	Has, Wrote uint64 // last index of the WAL, and of the watermark
 }
 
-func (e *Early) String() string {
+func (e *ShortWAL) String() string {
 	return fmt.Sprintf("The WAL ends with entry %d, but its member had written up to entry %d. "+
 		"Either this is a torn copy, made while the member was running, or the disk lost the "+
 		"latest writes", e.Has, e.Wrote)
@@ -154,12 +156,12 @@ func (e *Early) String() string {
 
 // readAllowingShortWAL calls read. If the only problem is that the WAL ends before its watermark,
 // it retries with the watermark hidden.
-func readAllowingShortWAL(ports node.Ports, read func(node.Ports) error) (*Early, error) {
+func readAllowingShortWAL(ports node.Ports, read func(node.Ports) error) (*ShortWAL, error) {
 	err := read(ports)
-	if !EndsEarly(err) {
+	if !IsShortWAL(err) {
 		return nil, err
 	}
-	watermark, checkErr := wal.ReadReach(ports.SnapshotDisk)
+	watermark, checkErr := wal.ReadWatermark(ports.SnapshotDisk)
 	if checkErr != nil || watermark == nil {
 		return nil, err
 	}
@@ -176,5 +178,5 @@ func readAllowingShortWAL(ports node.Ports, read func(node.Ports) error) (*Early
 	if read(ports) != nil {
 		return nil, err
 	}
-	return &Early{summary.LastIndex, watermark.Last}, nil
+	return &ShortWAL{summary.LastIndex, watermark.Last}, nil
 }

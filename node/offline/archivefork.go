@@ -14,7 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -31,7 +31,7 @@ type ForkError struct {
 
 // ForkBranch describes the objects of one cluster after a fork.
 type ForkBranch struct {
-	// Name is the value of Shipped.Branch that selects it.
+	// Name is the value of BucketReader.Branch that selects it.
 	Name string
 	// From and To are the ends of its first and last upload.
 	From, To archive.Point
@@ -67,7 +67,7 @@ func branchName(o archive.Object) string {
 func newForkError(branches []*archive.Catalog) *ForkError {
 	uses := map[archive.Object]int{} // never iterated
 	for _, c := range branches {
-		for _, o := range slices.Concat(c.Bases, c.Logs) {
+		for _, o := range slices.Concat(c.FullBackups, c.Logs) {
 			uses[o]++
 		}
 	}
@@ -87,7 +87,7 @@ func newForkError(branches []*archive.Catalog) *ForkError {
 		}
 		e.Branches = append(e.Branches, b)
 	}
-	for _, o := range slices.Concat(branches[0].Bases, branches[0].Logs) {
+	for _, o := range slices.Concat(branches[0].FullBackups, branches[0].Logs) {
 		if uses[o] == len(branches) && e.After.Index < o.Index && o.Index < firstDiffering {
 			e.After = o.Point
 		}
@@ -97,8 +97,8 @@ func newForkError(branches []*archive.Catalog) *ForkError {
 
 // selectBranch returns the objects from which to restore a target, or a ForkError. The zero target
 // is the latest state.
-func (s *Shipped) selectBranch(target Moment) (*archive.Catalog, error) {
-	finder := forkFinder{Shipped: s}
+func (s *BucketReader) selectBranch(target RecoveryTarget) (*archive.Catalog, error) {
+	finder := forkFinder{BucketReader: s}
 	branches, err := finder.branches()
 	if err != nil || len(branches) == 1 && s.Branch == "" {
 		return s.Catalog, err
@@ -117,7 +117,7 @@ func (s *Shipped) selectBranch(target Moment) (*archive.Catalog, error) {
 	}
 	fork := newForkError(branches)
 	fork.Uncompared = finder.uncompared
-	if target == (Moment{}) || compareToTarget(target, fork.After) < 0 {
+	if target == (RecoveryTarget{}) || compareToTarget(target, fork.After) < 0 {
 		return nil, fork
 	}
 	return branches[0], nil
@@ -125,11 +125,11 @@ func (s *Shipped) selectBranch(target Moment) (*archive.Catalog, error) {
 
 // checkConfirmable rejects a target within a segment of a forked series of bucket format 1. Without
 // links, only the state hash at the segment's end shows that the replay has followed one cluster.
-func checkConfirmable(branch *archive.Catalog, target Moment) error {
+func checkConfirmable(branch *archive.Catalog, target RecoveryTarget) error {
 	i := slices.IndexFunc(branch.Logs, func(o archive.Object) bool {
 		return compareToTarget(target, o.Point) >= 0
 	})
-	if target == (Moment{}) || i < 0 || branch.Logs[i].ID != 0 ||
+	if target == (RecoveryTarget{}) || i < 0 || branch.Logs[i].ID != 0 ||
 		branch.Logs[i].Index == target.Index || branch.Logs[i].First-1 == target.Index {
 		return nil
 	}
@@ -139,7 +139,7 @@ func checkConfirmable(branch *archive.Catalog, target Moment) error {
 
 // forkFinder compares the overlapping segments of a series.
 type forkFinder struct {
-	*Shipped
+	*BucketReader
 	uncompared error // see ForkError
 }
 
@@ -199,7 +199,7 @@ func (s *forkFinder) differ(a, b archive.Object) (bool, error) {
 	if !isAboutObject(errA) {
 		return false, errA
 	}
-	if errors.Is(errA, port.ErrGarbled) || errors.Is(errA, port.ErrNoKey) && a.UnixMs <= b.UnixMs {
+	if errors.Is(errA, port.ErrObjectCorrupt) || errors.Is(errA, port.ErrNoKey) && a.UnixMs <= b.UnixMs {
 		return false, nil
 	}
 	digestB, errB := s.digest(b, from, to)
@@ -224,7 +224,7 @@ func isAboutObject(err error) bool {
 }
 
 // digest hashes a range of a segment's entries.
-func (s *Shipped) digest(o archive.Object, from, to uint64) (uint64, error) {
+func (s *BucketReader) digest(o archive.Object, from, to uint64) (uint64, error) {
 	sum := xxhash.New()
 	err := s.read(o, func(in io.Reader) error {
 		_, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {

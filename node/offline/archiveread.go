@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -36,7 +36,7 @@ func (r *errorRecorder) Read(p []byte) (int, error) {
 
 // read passes an object's content to consume. It returns an ObjectError only if the object itself
 // is bad or unreadable, and not for a failure of the whole bucket or the local disk.
-func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
+func (s *BucketReader) read(o archive.Object, consume func(io.Reader) error) error {
 	if s.Progress != nil {
 		s.Progress(o)
 	}
@@ -50,7 +50,7 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 	switch {
 	case err == nil, errors.Is(err, errTargetReached):
 		return err
-	case missing, errors.Is(err, port.ErrGarbled), errors.Is(err, statemachine.ErrSnapshot):
+	case missing, errors.Is(err, port.ErrObjectCorrupt), errors.Is(err, statemachine.ErrSnapshot):
 		return &ObjectError{Object: o, Err: err}
 	case body.err != nil && !errors.Is(err, port.ErrNoKey):
 		return s.classifyUnreadable(o, err)
@@ -60,16 +60,16 @@ func (s *Shipped) read(o archive.Object, consume func(io.Reader) error) error {
 
 // classifyUnreadable tells one unreadable object from a bucket that delivers none. There each
 // further object would cost all retries again. It samples the oldest and the newest other objects.
-func (s *Shipped) classifyUnreadable(o archive.Object, err error) error {
+func (s *BucketReader) classifyUnreadable(o archive.Object, err error) error {
 	direct := cmp.Or(s.Direct, s.Bucket)
-	bases, listErr := archive.ListObjects(direct, o.History, archive.Base, 0,
+	bases, listErr := archive.ListObjects(direct, o.History, archive.FullBackup, 0,
 		func(archive.Object) bool { return true })
 	if listErr != nil {
 		return fmt.Errorf("%s: %w", o.Name(), err)
 	}
 	var sample []archive.Object
-	others := (&archive.Catalog{Bases: bases, Logs: s.Catalog.Logs}).Without(o)
-	for _, objects := range [][]archive.Object{others.Bases, others.Logs} {
+	others := (&archive.Catalog{FullBackups: bases, Logs: s.Catalog.Logs}).Without(o)
+	for _, objects := range [][]archive.Object{others.FullBackups, others.Logs} {
 		if len(objects) > 0 {
 			sample = append(sample, objects[0], objects[len(objects)-1])
 		}
@@ -89,6 +89,6 @@ func delivers(b port.Bucket, o archive.Object) bool {
 		_, err = in.Read(make([]byte, 1))
 		_ = in.Close() // read-only
 	}
-	return err == nil || err == io.EOF || errors.Is(err, port.ErrGarbled) ||
+	return err == nil || err == io.EOF || errors.Is(err, port.ErrObjectCorrupt) ||
 		errors.Is(err, port.ErrNoKey)
 }

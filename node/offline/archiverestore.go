@@ -12,14 +12,16 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Shipped reads one backup series in a bucket. Members may continue to upload meanwhile.
-type Shipped struct {
+// BucketReader reads one backup series in a bucket. Members may continue to upload meanwhile.
+type BucketReader struct {
 	Bucket  port.Bucket
 	Catalog *archive.Catalog
 	// Direct, unless nil, is Bucket without retries. It shows whether the bucket is up right now.
@@ -27,7 +29,7 @@ type Shipped struct {
 	// Progress, unless nil, is called before each object is read.
 	Progress func(archive.Object)
 	// Passed, unless nil, is called for each bad object that is skipped in favor of others.
-	Passed func(*ObjectError)
+	OnSkip func(*ObjectError)
 	// Branch selects a branch of a series that has forked: see ForkError.
 	Branch string
 }
@@ -48,7 +50,7 @@ func (e *ObjectError) Unreadable() bool { return errors.As(e.Err, new(*fetchErro
 
 // UnreachableError reports a recovery target that the backups do not cover.
 type UnreachableError struct {
-	Wanted Moment
+	Wanted RecoveryTarget
 	// Bad are the unusable objects that would have covered it.
 	Bad []*ObjectError
 	// Before and After are the closest restore points on either side, or have Index 0. Missing is
@@ -93,7 +95,7 @@ func (e *UnreachableError) Error() string {
 }
 
 // compareToTarget returns -1, 0 or 1 if p is before, at or after target.
-func compareToTarget(target Moment, p archive.Point) int {
+func compareToTarget(target RecoveryTarget, p archive.Point) int {
 	switch {
 	case target.Revision != 0:
 		return cmp.Compare(p.Revision, target.Revision)
@@ -110,7 +112,7 @@ func compareToTarget(target Moment, p archive.Point) int {
 // It starts from the last full backup before the target. If an object is bad or unreadable, it
 // tries others with the same entries. It never falls back to an earlier target, but returns an
 // UnreachableError. For a target after a fork it needs Branch, or returns a ForkError.
-func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statemachine.Machine,
+func (s *BucketReader) StateAt(target RecoveryTarget, outside store.External) (*statemachine.Machine,
 	archive.Point, error) {
 	selected, err := s.selectBranch(target)
 	if err != nil {
@@ -120,16 +122,16 @@ func (s *Shipped) StateAt(target Moment, outside statemachine.Outside) (*statema
 }
 
 // with returns a copy of s that uses only some of the objects.
-func (s *Shipped) with(c *archive.Catalog) *Shipped {
+func (s *BucketReader) with(c *archive.Catalog) *BucketReader {
 	narrowed := *s
 	narrowed.Catalog = c
 	return &narrowed
 }
 
 // restore is StateAt for a catalog without a known fork.
-func (s *Shipped) restore(target Moment, outside statemachine.Outside) (*statemachine.Machine,
+func (s *BucketReader) restore(target RecoveryTarget, outside store.External) (*statemachine.Machine,
 	archive.Point, error) {
-	if target == (Moment{}) {
+	if target == (RecoveryTarget{}) {
 		target.Index = s.Catalog.End().Index
 	}
 	if after, regressed := s.crossings(target); regressed {
@@ -142,8 +144,8 @@ func (s *Shipped) restore(target Moment, outside statemachine.Outside) (*statema
 			unreachable.Bad = bad
 			return nil, archive.Point{}, unreachable
 		}
-		if len(bad) > 0 && s.Passed != nil {
-			s.Passed(bad[len(bad)-1])
+		if len(bad) > 0 && s.OnSkip != nil {
+			s.OnSkip(bad[len(bad)-1])
 		}
 		r, err := s.load(base, outside)
 		if err == nil {
@@ -171,20 +173,20 @@ func (s *Shipped) restore(target Moment, outside statemachine.Outside) (*statema
 }
 
 // crossings calls Catalog.Crossings for a target. An entry index is never ambiguous.
-func (s *Shipped) crossings(target Moment) (after []archive.Point, regressed bool) {
+func (s *BucketReader) crossings(target RecoveryTarget) (after []archive.Point, regressed bool) {
 	switch {
 	case target.Revision != 0:
 		revision := func(p archive.Point) int64 { return p.Revision }
 		return s.Catalog.Crossings(revision, target.Revision, 0)
 	case !target.Time.IsZero():
 		unixMs := func(p archive.Point) int64 { return p.UnixMs }
-		return s.Catalog.Crossings(unixMs, target.Time.UnixMilli(), archive.SkewMostMs)
+		return s.Catalog.Crossings(unixMs, target.Time.UnixMilli(), archive.MaxClockSkewMs)
 	}
 	return nil, false
 }
 
 // ambiguousTargetError reports a target on which members disagree, and lists the candidate points.
-func ambiguousTargetError(target Moment, after []archive.Point) error {
+func ambiguousTargetError(target RecoveryTarget, after []archive.Point) error {
 	cause := "clock"
 	if target.Revision != 0 {
 		cause = "state"
@@ -198,15 +200,15 @@ func ambiguousTargetError(target Moment, after []archive.Point) error {
 }
 
 // findFullBackup returns the last full backup from which the target can be reached.
-func findFullBackup(c *archive.Catalog, target Moment) (base archive.Object, unreachable *UnreachableError) {
+func findFullBackup(c *archive.Catalog, target RecoveryTarget) (base archive.Object, unreachable *UnreachableError) {
 	unreachable = &UnreachableError{Wanted: target}
-	for _, span := range slices.Backward(c.Spans()) {
+	for _, span := range slices.Backward(c.Intervals()) {
 		switch {
 		case compareToTarget(target, span.From) > 0:
 			unreachable.After = span.From
 		case compareToTarget(target, span.To) >= 0:
-			base = span.Bases[0]
-			for _, b := range span.Bases[1:] {
+			base = span.FullBackups[0]
+			for _, b := range span.FullBackups[1:] {
 				if compareToTarget(target, b.Point) > 0 {
 					break
 				}
@@ -223,7 +225,7 @@ func findFullBackup(c *archive.Catalog, target Moment) (base archive.Object, unr
 
 // backupReplay is a state rebuilt from a full backup and the log segments after it.
 type backupReplay struct {
-	*Shipped
+	*BucketReader
 	machine *statemachine.Machine
 	unixMs  int64 // of the full backup, or the last entry with a timestamp
 	// mismatch is the first of the latest consecutive segments whose state hash differs from the
@@ -237,15 +239,15 @@ type backupReplay struct {
 	reclaimer      *reclaimer
 }
 
-func (s *Shipped) load(base archive.Object, outside statemachine.Outside) (*backupReplay, error) {
-	r := &backupReplay{Shipped: s, unixMs: base.UnixMs, reclaimer: newReclaimer(outside)}
+func (s *BucketReader) load(base archive.Object, outside store.External) (*backupReplay, error) {
+	r := &backupReplay{BucketReader: s, unixMs: base.UnixMs, reclaimer: newReclaimer(outside)}
 	return r, s.read(base, func(in io.Reader) (err error) {
 		r.machine, err = r.reclaimer.load(in, outside)
 		if err != nil {
 			return err
 		}
-		if history := r.machine.Shipping().History; r.point() != base.Point || history != base.History {
-			return fmt.Errorf("%w: it holds %v of series %q", port.ErrGarbled, r.point(), history)
+		if history := r.machine.BackupProgress().History; r.point() != base.Point || history != base.History {
+			return fmt.Errorf("%w: it holds %v of series %q", port.ErrObjectCorrupt, r.point(), history)
 		}
 		_, r.matchTerm = r.machine.Applied()
 		return nil
@@ -258,9 +260,9 @@ func (r *backupReplay) point() archive.Point {
 }
 
 // checkServed rejects a target at which a shadow had no client-visible state.
-func (r *backupReplay) checkServed(target Moment) error {
+func (r *backupReplay) checkServed(target RecoveryTarget) error {
 	switch f := r.machine.Following(); {
-	case f.Phase == statemachine.Copying:
+	case f.Phase == logentry.Copying:
 		return fmt.Errorf("at %v the cluster was a shadow that had not finished copying its "+
 			"source: choose a later restore point", target)
 	case target.Revision != 0 && r.machine.Revision() != target.Revision:
@@ -271,7 +273,7 @@ func (r *backupReplay) checkServed(target Moment) error {
 }
 
 // replay applies the chain's entries up to the target, which the chain must cover.
-func (r *backupReplay) replay(chain []archive.Object, target Moment) error {
+func (r *backupReplay) replay(chain []archive.Object, target RecoveryTarget) error {
 	if compareToTarget(target, r.point()) == 0 {
 		return nil
 	}
@@ -289,7 +291,7 @@ func (r *backupReplay) replay(chain []archive.Object, target Moment) error {
 
 // replayObject applies the new entries of one segment. It returns errTargetReached if the target is
 // within it.
-func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Moment) error {
+func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target RecoveryTarget) error {
 	hash, err := archive.ReadLog(in, o, func(e *raftpb.Entry) error {
 		index, term := r.machine.Applied()
 		switch {
@@ -297,7 +299,7 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Momen
 			return nil
 		case e.GetTerm() < term:
 			return fmt.Errorf("%w: entry %d belongs to a different Raft log",
-				port.ErrGarbled, e.GetIndex())
+				port.ErrObjectCorrupt, e.GetIndex())
 		case target.Time.IsZero() && compareToTarget(target, r.point()) >= 0:
 			return errTargetReached
 		}
@@ -315,12 +317,12 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Momen
 		_, r.mismatchTerm = r.machine.Applied()
 		r.mismatchVoters = r.machine.Voters()
 		r.mismatch = &ObjectError{o, fmt.Errorf("%w: the leader's state hash after it was %016x, "+
-			"but replay yields %016x", port.ErrGarbled, hash, replayed)}
+			"but replay yields %016x", port.ErrObjectCorrupt, hash, replayed)}
 	}
 	return nil
 }
 
-func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target Moment) error {
+func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target RecoveryTarget) error {
 	envelope, err := decodeEntry(e, format.Newest)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
@@ -328,7 +330,7 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target Mome
 	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
 		if !target.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(target.Time) {
 			// The entry is dated after its upload, and either clock may be wrong.
-			if envelope.UnixMs-object.UnixMs > archive.SkewMostMs {
+			if envelope.UnixMs-object.UnixMs > archive.MaxClockSkewMs {
 				after, _ := r.crossings(target)
 				return ambiguousTargetError(target, append([]archive.Point{r.point()}, after...))
 			}
@@ -344,13 +346,13 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target Mome
 
 // Begin restores the state at a target as a new cluster's initial state. It also returns the point
 // reached in the old cluster.
-func (s *Shipped) Begin(target Moment, b Beginning) (*statemachine.Machine, archive.Point, error) {
-	machine, point, err := s.StateAt(target, b.Outside)
+func (s *BucketReader) Begin(target RecoveryTarget, b RestoreHooks) (*statemachine.Machine, archive.Point, error) {
+	machine, point, err := s.StateAt(target, b.External)
 	if err == nil && b.check != nil {
 		err = b.check(machine)
 	}
 	if err == nil {
-		b.Refound(machine)
+		b.RecoverAsNew(machine)
 	}
 	return machine, point, err
 }

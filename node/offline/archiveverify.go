@@ -12,8 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -23,8 +23,8 @@ type Replayed struct {
 	Hashes int
 	// Bad are the objects that are damaged or missing, or yield the wrong state.
 	Bad []*ObjectError
-	// Spans are the intervals that can be restored without them.
-	Spans []archive.Span
+	// Intervals are the intervals that can be restored without them.
+	Intervals []archive.RestorableInterval
 	// Catalog has the objects of the selected branch. It is nil if none could be selected.
 	Catalog *archive.Catalog
 }
@@ -32,26 +32,26 @@ type Replayed struct {
 // Verify reads every object. It replays the log from each full backup to the next, and compares
 // state hashes after each segment and at that backup. An error means that the verification is
 // incomplete. It skips full backups that are not on the trunk, or on the selected Branch.
-func (s *Shipped) Verify(means Means) (Replayed, error) {
-	selected, err := s.selectBranch(Moment{})
+func (s *BucketReader) Verify(means Resources) (Replayed, error) {
+	selected, err := s.selectBranch(RecoveryTarget{})
 	if err != nil {
-		return Replayed{Spans: s.Catalog.Spans()}, err
+		return Replayed{Intervals: s.Catalog.Intervals()}, err
 	}
 	s = s.with(selected.Trunk())
-	v := verifier{Shipped: s, valid: s.Catalog, visited: map[archive.Object]bool{},
+	v := verifier{BucketReader: s, valid: s.Catalog, visited: map[archive.Object]bool{},
 		matched: map[archive.Object]bool{}}
-	for i := 0; err == nil && i < len(s.Catalog.Bases); i++ {
-		err = v.replayFrom(means, s.Catalog.Bases[i:])
+	for i := 0; err == nil && i < len(s.Catalog.FullBackups); i++ {
+		err = v.replayFrom(means, s.Catalog.FullBackups[i:])
 	}
 	// The log after a bad full backup is replayed from the previous one, as a restore would.
-	for good := v.valid.Bases; err == nil && len(good) > 0; good = good[1:] {
-		later := s.Catalog.Bases[slices.Index(s.Catalog.Bases, good[0])+1:]
+	for good := v.valid.FullBackups; err == nil && len(good) > 0; good = good[1:] {
+		later := s.Catalog.FullBackups[slices.Index(s.Catalog.FullBackups, good[0])+1:]
 		if len(later) > 0 && !slices.Contains(good, later[0]) {
-			v.reached = node.StateMark{}
+			v.reached = core.IndexedHash{}
 			err = v.replayFrom(means, good)
 		}
 	}
-	for _, o := range slices.Concat(selected.Logs, selected.Etcds) {
+	for _, o := range slices.Concat(selected.Logs, selected.EtcdSnapshots) {
 		if err == nil && !v.visited[o] {
 			err = v.recordIfBad(s.read(o, func(in io.Reader) error { return verifyChecksums(in, o) }))
 		}
@@ -59,7 +59,7 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 	if err == nil && len(v.Bad) > 0 {
 		err = v.ignorePruned()
 	}
-	v.Spans = v.valid.Spans()
+	v.Intervals = v.valid.Intervals()
 	v.Replayed.Catalog = selected
 	return v.Replayed, err
 }
@@ -68,22 +68,22 @@ func (s *Shipped) Verify(means Means) (Replayed, error) {
 // precede the bucket's oldest remaining backup.
 func (v *verifier) ignorePruned() error {
 	current, err := archive.ListFrom(v.Bucket, v.valid.History, 1)
-	if err != nil || len(current.Bases) == 0 {
+	if err != nil || len(current.FullBackups) == 0 {
 		return err
 	}
 	pruned := func(o archive.Object) bool {
 		switch o.Kind {
-		case archive.Base:
-			return o.Index < current.Bases[0].Index
+		case archive.FullBackup:
+			return o.Index < current.FullBackups[0].Index
 		case archive.Log:
-			return o.Index <= current.Bases[0].Index
+			return o.Index <= current.FullBackups[0].Index
 		}
-		return len(current.Etcds) > 0 && o.Index < current.Etcds[0].Index
+		return len(current.EtcdSnapshots) > 0 && o.Index < current.EtcdSnapshots[0].Index
 	}
 	v.Bad = slices.DeleteFunc(v.Bad, func(bad *ObjectError) bool {
 		return errors.Is(bad, port.ErrNotExist) && pruned(bad.Object)
 	})
-	for _, base := range v.valid.Bases {
+	for _, base := range v.valid.FullBackups {
 		if pruned(base) {
 			v.valid = v.valid.Without(base)
 		}
@@ -93,14 +93,14 @@ func (v *verifier) ignorePruned() error {
 
 // verifier is the state of one Verify call.
 type verifier struct {
-	*Shipped
+	*BucketReader
 	Replayed
 	valid   *archive.Catalog        // the catalog without bad objects
 	visited map[archive.Object]bool // never iterated
 	// matched are the objects whose hash matched a replay. Some segments are replayed twice.
 	matched map[archive.Object]bool
 	// reached is where the last replay ended.
-	reached node.StateMark
+	reached core.IndexedHash
 }
 
 // recordIfBad records a damaged or missing object, and returns any other error. If one object is
@@ -118,7 +118,7 @@ func (v *verifier) recordIfBad(err error) error {
 const minVotersToOutvote = 3
 
 // replayFrom replays from bases[0] to bases[1]. Only one state is in memory at a time.
-func (v *verifier) replayFrom(means Means, bases []archive.Object) error {
+func (v *verifier) replayFrom(means Resources, bases []archive.Object) error {
 	outside, free, err := means.scratchValues()
 	if err != nil {
 		return err
@@ -132,14 +132,14 @@ func (v *verifier) replayFrom(means Means, bases []archive.Object) error {
 	if v.reached.Index == base.Index {
 		if hash := r.machine.StateHash(); hash != v.reached.Hash {
 			return v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: its state hash is %016x, but the "+
-				"preceding log yields %016x", port.ErrGarbled, hash, v.reached.Hash)})
+				"preceding log yields %016x", port.ErrObjectCorrupt, hash, v.reached.Hash)})
 		}
 		v.matched[base] = true
 		v.Hashes++
 	}
 	baseTerm := r.matchTerm
 	err = v.replayTo(r, bases[1:], false)
-	reached := node.StateMark{Index: r.point().Index, Hash: r.machine.StateHash()}
+	reached := core.IndexedHash{Index: r.point().Index, Hash: r.machine.StateHash()}
 	if err == nil && r.mismatch != nil && len(bases) > 1 {
 		// The next full backup may come from the same faulty leader. Objects that fail here are
 		// read again after it.
@@ -151,7 +151,7 @@ func (v *verifier) replayFrom(means Means, bases []archive.Object) error {
 		// Only the leader that uploaded this state agrees with it. Had the later leader been
 		// corrupt instead, it would have been replaced, and the hashes would match again.
 		_ = v.recordIfBad(&ObjectError{base, fmt.Errorf("%w: no later leader's state hash "+
-			"confirms it, from %s on", port.ErrGarbled, r.mismatch.Object.Name())})
+			"confirms it, from %s on", port.ErrObjectCorrupt, r.mismatch.Object.Name())})
 	case r.mismatch != nil:
 		_ = v.recordIfBad(r.mismatch) // always an ObjectError
 	case err == nil:
@@ -163,7 +163,7 @@ func (v *verifier) replayFrom(means Means, bases []archive.Object) error {
 // replayTo replays up to bases[0], or to the end if bases is empty. With untilMatch, it stops once
 // the hashes match.
 func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch bool) error {
-	until := Moment{Index: math.MaxUint64}
+	until := RecoveryTarget{Index: math.MaxUint64}
 	if len(bases) > 0 {
 		until.Index = bases[0].Index
 	}
@@ -172,7 +172,7 @@ func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch 
 		if r.point().Index == until.Index || untilMatch && prevMismatch == nil {
 			break
 		}
-		err := v.Shipped.read(o, func(in io.Reader) error { return r.replayObject(in, o, until) })
+		err := v.BucketReader.read(o, func(in io.Reader) error { return r.replayObject(in, o, until) })
 		if errors.Is(err, errTargetReached) {
 			break
 		} else if err != nil {
@@ -205,7 +205,7 @@ func verifyChecksums(in io.Reader, o archive.Object) error {
 		n := max(0, len(b)-sha256.Size)
 		sum.Write(b[:n])
 		if err == io.EOF && !bytes.Equal(b[n:], sum.Sum(nil)) {
-			return fmt.Errorf("%w: trailing hash mismatch", port.ErrGarbled)
+			return fmt.Errorf("%w: trailing hash mismatch", port.ErrObjectCorrupt)
 		} else if err == io.EOF {
 			return nil
 		} else if err != nil {

@@ -10,15 +10,17 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/backup/etcddb"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // NewCluster describes a cluster that is restored from another cluster's state.
 type NewCluster struct {
 	ID      uint64
-	Members []node.Peer
+	Members []core.Peer
 	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
 	// Clients that saw revisions newer than the backup then resynchronize.
 	RevisionBump uint64
@@ -36,27 +38,27 @@ func revisionsToSkip(restored, bump, start int64) (int64, error) {
 	return max(bump, start-restored), nil
 }
 
-// Beginning holds the hooks that turn a restored state into a new cluster's initial state.
-type Beginning struct {
-	// Change is passed to backup.File.Import.
+// RestoreHooks holds the hooks that turn a restored state into a new cluster's initial state.
+type RestoreHooks struct {
+	// Change is passed to etcddb.File.Import.
 	Change func(*statemachine.Imported) error
 	// TokenKey returns the initial token signing key, for a state in which authentication is
 	// enabled later.
 	TokenKey func(*statemachine.View) string
-	// Refound is Change for a state that is already built, with its large values in Outside.
-	Refound func(*statemachine.Machine)
-	Outside statemachine.Outside
+	// RecoverAsNew is Change for a state that is already built, with its large values in External.
+	RecoverAsNew func(*statemachine.Machine)
+	External     store.External
 
-	// check, unless nil, is called before Refound.
+	// check, unless nil, is called before RecoverAsNew.
 	check func(*statemachine.Machine) error
 }
 
-// Beginning returns the cluster's restore hooks. Large values are stored in outside.
-func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
-	return Beginning{
+// RestoreHooks returns the cluster's restore hooks. Large values are stored in outside.
+func (c *NewCluster) RestoreHooks(outside store.External) RestoreHooks {
+	return RestoreHooks{
 		Change: func(state *statemachine.Imported) error {
-			BeginWith(state, c.Members)
-			state.Outside = outside
+			SetInitialState(state, c.Members)
+			state.External = outside
 			skip, err := c.skip(state.Revision)
 			if err != nil {
 				return err
@@ -74,9 +76,9 @@ func (c *NewCluster) Beginning(outside statemachine.Outside) Beginning {
 			}
 			return nil
 		},
-		TokenKey: c.tokenKey,
-		Refound:  c.resetCluster,
-		Outside:  outside,
+		TokenKey:     c.tokenKey,
+		RecoverAsNew: c.resetCluster,
+		External:     outside,
 		check: func(m *statemachine.Machine) error {
 			_, err := c.skip(m.Revision())
 			return err
@@ -99,10 +101,10 @@ func (c *NewCluster) tokenKey(v *statemachine.View) string {
 
 func (c *NewCluster) resetCluster(machine *statemachine.Machine) {
 	var initial statemachine.Imported
-	BeginWith(&initial, c.Members)
-	machine.Refound(initial.Members, initial.ConfState)
+	SetInitialState(&initial, c.Members)
+	machine.RecoverAsNew(initial.Members, initial.ConfState)
 	machine.Rebase(initial.Index, initial.Term)
-	machine.Disown([]byte(c.tokenKey(machine.Publish())))
+	machine.ResetClusterIdentity([]byte(c.tokenKey(machine.Publish())))
 	skip, _ := c.skip(machine.Revision()) // Beginning.check reports the error
 	machine.SkipRevisions(skip)
 }
@@ -123,10 +125,10 @@ func (b *Backup) Verify() error {
 	if other := b.otherFormat(); other != "" {
 		return fmt.Errorf("%w: %s", ErrNoHash, other)
 	}
-	if !backup.HasHash(b.Size) {
+	if !etcddb.HasHash(b.Size) {
 		return ErrNoHash
 	}
-	return backup.Verify(b.In, b.Size)
+	return etcddb.Verify(b.In, b.Size)
 }
 
 // otherFormat describes a file that is no database, and what to do with it. It returns "" for any
@@ -149,15 +151,15 @@ func (b *Backup) otherFormat() string {
 }
 
 // Read opens the file and passes it to read.
-func (b *Backup) Read(read func(*backup.File) error) error {
+func (b *Backup) Read(read func(*etcddb.File) error) error {
 	if other := b.otherFormat(); other != "" {
 		return fmt.Errorf("%s: %s", b.Path, other)
 	}
 	size := b.Size
-	if backup.HasHash(size) {
+	if etcddb.HasHash(size) {
 		size -= sha256.Size
 	}
-	db, err := backup.Open(b.In, size)
+	db, err := etcddb.Open(b.In, size)
 	if err == nil {
 		err = read(db)
 	}
@@ -169,7 +171,7 @@ func (b *Backup) Read(read func(*backup.File) error) error {
 
 // State imports the file's state, as modified by change.
 func (b *Backup) State(change func(*statemachine.Imported) error) (machine *statemachine.Machine, err error) {
-	err = b.Read(func(f *backup.File) (err error) {
+	err = b.Read(func(f *etcddb.File) (err error) {
 		machine, err = f.Import(change)
 		return err
 	})
@@ -184,5 +186,5 @@ func restoredTokenKey(cluster uint64, users iter.Seq2[[]byte, []byte]) []byte {
 	for name, hash := range users {
 		fmt.Fprintf(h, "%q %q\n", name, hash)
 	}
-	return hex.AppendEncode([]byte(node.RestoredKeyPrefix), h.Sum(nil))
+	return hex.AppendEncode([]byte(membership.RestoredKeyPrefix), h.Sum(nil))
 }

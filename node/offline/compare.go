@@ -9,8 +9,8 @@ import (
 	"unicode"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Recovering from one member loses the entries that only others have. So each recovery command
@@ -20,14 +20,14 @@ import (
 // from.
 var ErrLaterEntries = errors.New("another data directory has later entries")
 
-// Versus is the result of a comparison with another member's directory.
-type Versus struct {
+// Comparison is the result of a comparison with another member's directory.
+type Comparison struct {
 	Path   string
 	End    wal.LogEnd
 	Member uint64
 }
 
-func (v Versus) String() string {
+func (v Comparison) String() string {
 	return fmt.Sprintf("%s ends with entry %d of term %d, which is not later", v.Path, v.End.Index, v.End.Term)
 }
 
@@ -39,7 +39,7 @@ type Others struct {
 }
 
 // compare checks that no other WAL ends after own, the end of d's WAL. identity is d's owner.
-func (o Others) compare(d *Data, identity wal.Identity, own wal.LogEnd) (compared []Versus, err error) {
+func (o Others) compare(d *Data, identity wal.Identity, own wal.LogEnd) (compared []Comparison, err error) {
 	dataDir := d.Dir
 	for _, path := range o.Paths {
 		log, dir, err := o.Find(path)
@@ -57,17 +57,17 @@ func (o Others) compare(d *Data, identity wal.Identity, own wal.LogEnd) (compare
 		if err := d.refuseOtherHistory(path, log); err != nil {
 			return nil, err
 		}
-		if err := RefuseEarlier(dataDir, own, path, end); err != nil {
+		if err := CheckLatestWAL(dataDir, own, path, end); err != nil {
 			return nil, err
 		}
-		compared = append(compared, Versus{path, end, other.Identity.Member})
+		compared = append(compared, Comparison{path, end, other.Identity.Member})
 	}
 	return compared, nil
 }
 
-// RefuseEarlier returns ErrLaterEntries if the WAL at path ends after the one in dataDir.
-func RefuseEarlier(dataDir string, own wal.LogEnd, path string, end wal.LogEnd) error {
-	if !end.Later(own) {
+// CheckLatestWAL returns ErrLaterEntries if the WAL at path ends after the one in dataDir.
+func CheckLatestWAL(dataDir string, own wal.LogEnd, path string, end wal.LogEnd) error {
+	if !end.After(own) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s ends with entry %d of term %d, and %s with entry %d of term %d. "+
@@ -85,20 +85,20 @@ func verifyWAL(log port.Disk, dir string) (*wal.Summary, error) {
 
 // Uncompared returns a data loss warning that names the members, other than self, whose WALs were
 // not compared. It is empty if there are none.
-func Uncompared(members []statemachine.MemberInfo, self uint64, compared []Versus) string {
-	uncompared := MembersBut(members, self)
+func Uncompared(members []logentry.MemberInfo, self uint64, compared []Comparison) string {
+	uncompared := MembersExcept(members, self)
 	for _, v := range compared {
-		uncompared = MembersBut(uncompared, v.Member)
+		uncompared = MembersExcept(uncompared, v.Member)
 	}
 	if len(uncompared) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("Warning: this member's log was not compared with %s (no --compare-with). "+
-		"Writes that only they have are lost", strings.Join(Named(uncompared), ", "))
+		"Writes that only they have are lost", strings.Join(FormatMembers(uncompared), ", "))
 }
 
-// Named formats each member as its name and id.
-func Named(members []statemachine.MemberInfo) (names []string) {
+// FormatMembers formats each member as its name and id.
+func FormatMembers(members []logentry.MemberInfo) (names []string) {
 	for _, m := range members {
 		name := escapeName(m.Name)
 		if name == "" {
@@ -117,7 +117,7 @@ func escapeName(name string) string {
 	return name
 }
 
-// MembersBut returns all members except id.
-func MembersBut(members []statemachine.MemberInfo, id uint64) []statemachine.MemberInfo {
-	return slices.DeleteFunc(slices.Clone(members), func(m statemachine.MemberInfo) bool { return m.ID == id })
+// MembersExcept returns all members except id.
+func MembersExcept(members []logentry.MemberInfo, id uint64) []logentry.MemberInfo {
+	return slices.DeleteFunc(slices.Clone(members), func(m logentry.MemberInfo) bool { return m.ID == id })
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
 )
@@ -22,7 +22,7 @@ type Drill struct {
 	// Wait pauses between two samples. It returns false once the drill has waited long enough.
 	Wait func() bool
 	// Open, unless nil, returns the reader of a catalog, and a function that frees it.
-	Open func(*archive.Catalog) (*Shipped, func())
+	Open func(*archive.Catalog) (*BucketReader, func())
 }
 
 const drillAttempts = 3
@@ -36,7 +36,7 @@ const foreignDataAdvice = "Do not restore this series. If a cluster was started 
 
 // Run returns the point at which the backup equals the cluster. It includes every write that was
 // acknowledged before the call. The cluster's series is returned after a failure too, if known.
-func (d *Drill) Run(means Means) (series string, restored archive.Point, err error) {
+func (d *Drill) Run(means Resources) (series string, restored archive.Point, err error) {
 	for range drillAttempts {
 		series, err = d.awaitSeries()
 		if err == nil {
@@ -64,7 +64,7 @@ func (d *Drill) awaitSeries() (string, error) {
 	}
 }
 
-func (d *Drill) attempt(series string, means Means) (archive.Point, error) {
+func (d *Drill) attempt(series string, means Resources) (archive.Point, error) {
 	catalog, want, err := d.listAndSample(series, math.MaxUint64)
 	if err != nil {
 		return archive.Point{}, err
@@ -72,7 +72,7 @@ func (d *Drill) attempt(series string, means Means) (archive.Point, error) {
 	// A restore aims at the last entry in the bucket, even if that changed nothing.
 	needed := max(want.GetWritten(), lastListed(catalog))
 	live := want
-	for inTime := true; lastSpan(catalog).To.Index < needed; {
+	for inTime := true; lastInterval(catalog).To.Index < needed; {
 		if !inTime {
 			return archive.Point{}, outdatedError(catalog, live, needed)
 		}
@@ -84,7 +84,7 @@ func (d *Drill) attempt(series string, means Means) (archive.Point, error) {
 			return archive.Point{}, err
 		}
 	}
-	span := lastSpan(catalog)
+	span := lastInterval(catalog)
 	if span.From.Index > want.GetApplied() {
 		return archive.Point{}, fmt.Errorf("%w: entry %d is in a gap", errBackupsChanged, needed)
 	}
@@ -131,21 +131,21 @@ func (d *Drill) awaitUpload(prev *inspectpb.BackupState, needed uint64) (inTime 
 
 // lastListed returns the last entry of any object.
 func lastListed(c *archive.Catalog) uint64 {
-	if n := len(c.Etcds); n > 0 {
-		return max(c.End().Index, c.Etcds[n-1].Index)
+	if n := len(c.EtcdSnapshots); n > 0 {
+		return max(c.End().Index, c.EtcdSnapshots[n-1].Index)
 	}
 	return c.End().Index
 }
 
-func lastSpan(c *archive.Catalog) archive.Span {
-	if spans := c.Spans(); len(spans) > 0 {
+func lastInterval(c *archive.Catalog) archive.RestorableInterval {
+	if spans := c.Intervals(); len(spans) > 0 {
 		return spans[len(spans)-1]
 	}
-	return archive.Span{}
+	return archive.RestorableInterval{}
 }
 
 func outdatedError(c *archive.Catalog, live *inspectpb.BackupState, needed uint64) error {
-	end := lastSpan(c).To
+	end := lastInterval(c).To
 	problem := "the bucket has no full backup of this cluster"
 	if end.Index > 0 {
 		problem = fmt.Sprintf("the backup is outdated: it can be restored up to %v, but the "+
@@ -161,22 +161,22 @@ func outdatedError(c *archive.Catalog, live *inspectpb.BackupState, needed uint6
 }
 
 // restore rebuilds the state at an entry, and summarizes it.
-func (d *Drill) restore(c *archive.Catalog, index uint64, means Means) (*inspectpb.BackupState,
+func (d *Drill) restore(c *archive.Catalog, index uint64, means Resources) (*inspectpb.BackupState,
 	archive.Point, error) {
 	outside, free, err := means.scratchValues()
 	if err != nil {
 		return nil, archive.Point{}, err
 	}
 	defer free()
-	shipped := &Shipped{Bucket: d.Bucket, Catalog: c}
+	shipped := &BucketReader{Bucket: d.Bucket, Catalog: c}
 	if d.Open != nil {
 		var stop func()
 		shipped, stop = d.Open(c)
 		defer stop()
 	}
 	var skipped []*ObjectError
-	shipped.Passed = func(bad *ObjectError) { skipped = append(skipped, bad) }
-	machine, point, err := shipped.StateAt(Moment{Index: index}, outside)
+	shipped.OnSkip = func(bad *ObjectError) { skipped = append(skipped, bad) }
+	machine, point, err := shipped.StateAt(RecoveryTarget{Index: index}, outside)
 	unreachable, _ := errors.AsType[*UnreachableError](err)
 	switch {
 	case unreachable != nil && len(unreachable.Bad) > 0:

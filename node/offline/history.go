@@ -5,10 +5,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/detcd/detcd/node/internal/identity"
-	"github.com/detcd/detcd/node/internal/lineage"
+	"github.com/detcd/detcd/node/identity"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // readHistoryID returns the id of the cluster history of the data on two disks, which may be the
@@ -16,7 +15,7 @@ import (
 // id is 0 for data from before data format 13. known is false if the lineage file is unreadable, or
 // names no history yet.
 func readHistoryID(log, snapshots port.Disk) (id identity.HistoryID, known bool) {
-	record, err := lineage.Read(log, snapshots)
+	record, err := identity.Read(log, snapshots)
 	if err != nil || record.Exists && !record.Final {
 		return 0, false
 	}
@@ -39,26 +38,26 @@ func (d *Data) refuseOtherHistory(path string, log port.Disk) error {
 // checkLineage checks both copies of the lineage file, which records the disk id and the cluster
 // history. Startup needs one copy, and rewrites the other.
 func (v *Verified) checkLineage(d *Data) {
-	record, errBoth := lineage.Read(d.Log, d.Snapshots)
-	admitted := func(m statemachine.MemberInfo) bool {
+	record, errBoth := identity.Read(d.Log, d.Snapshots)
+	admitted := func(m logentry.MemberInfo) bool {
 		return m.ID == v.Identity.Member && m.Disk != 0
 	}
 	if errBoth == nil && !record.Exists && v.State != nil &&
 		slices.ContainsFunc(v.State.Members, admitted) {
-		errBoth = lineage.ErrMissing
+		errBoth = identity.ErrMissing
 	}
 	before := len(v.Damages)
 	report := func(dir string, err error) {
 		v.Damages = append(v.Damages, Damage{
-			File:   filepath.Join(dir, lineage.Name),
-			Reason: err.Error(),
-			Spare:  errBoth == nil,
+			File:     filepath.Join(dir, identity.Name),
+			Reason:   err.Error(),
+			NonFatal: errBoth == nil,
 		})
 	}
-	if _, err := lineage.Read(d.Log, d.Log); err != nil {
+	if _, err := identity.Read(d.Log, d.Log); err != nil {
 		report(d.LogAt, err)
 	}
-	if _, err := lineage.Read(d.Snapshots, d.Snapshots); err != nil {
+	if _, err := identity.Read(d.Snapshots, d.Snapshots); err != nil {
 		report(d.SnapshotsAt, err)
 	}
 	if errBoth != nil && len(v.Damages) == before {

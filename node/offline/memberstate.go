@@ -9,15 +9,17 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// Holdings is the replayed state of a stopped member.
-type Holdings struct {
-	Remains
-	// State is the view as of Remains.Index.
+// ReplayedState is the replayed state of a stopped member.
+type ReplayedState struct {
+	DataSummary
+	// State is the view as of DiskContents.Index.
 	State *statemachine.View
 	state *replay
 }
@@ -25,7 +27,7 @@ type Holdings struct {
 // Read replays a member's snapshot and WAL without modifying them. With committedOnly, it applies
 // only entries that are known to be committed: those up to the commit index, or all if there is a
 // single voter. It returns the errors of node.Open.
-func Read(config node.Config, ports node.Ports, committedOnly bool) (*Holdings, error) {
+func Read(config core.Config, ports node.Ports, committedOnly bool) (*ReplayedState, error) {
 	config, err := config.WithDefaults()
 	if err != nil {
 		return nil, err
@@ -57,25 +59,25 @@ func Read(config node.Config, ports node.Ports, committedOnly bool) (*Holdings, 
 	if err != nil {
 		return nil, err
 	}
-	return &Holdings{Remains: r.summary(), state: r.replay, State: r.machine.Publish()}, nil
+	return &ReplayedState{DataSummary: r.summary(), state: r.replay, State: r.machine.Publish()}, nil
 }
 
 // Close closes the state's value files.
-func (h *Holdings) Close() { h.state.close() }
+func (h *ReplayedState) Close() { h.state.close() }
 
 // Loss reads all values, and returns the damaged ones. An error means that the result is unknown.
-func (h *Holdings) Loss() (statemachine.Loss, error) { return h.state.findLostValues() }
+func (h *ReplayedState) Loss() (statemachine.Loss, error) { return h.state.findLostValues() }
 
-// Whole checks that no value is lost, and otherwise returns a LostError. With drop, it instead
+// CheckComplete checks that no value is lost, and otherwise returns a LostError. With drop, it instead
 // removes the lost values from State, and lists them in Dropped.
-func (h *Holdings) Whole(drop bool) (err error) {
+func (h *ReplayedState) CheckComplete(drop bool) (err error) {
 	h.Dropped, err = h.state.checkOrDropLost(drop)
 	h.State = h.state.machine.Publish()
 	h.Revision = h.State.Revision()
 	return err
 }
 
-func hasSingleVoter(members []statemachine.MemberInfo) bool {
+func hasSingleVoter(members []logentry.MemberInfo) bool {
 	voters := 0
 	for _, m := range members {
 		if m.Votes() {
@@ -85,21 +87,21 @@ func hasSingleVoter(members []statemachine.MemberInfo) bool {
 	return voters == 1
 }
 
-// Alone converts the state to that of a single-member cluster at index 1, whose entry adds the
+// ToSingleMember converts the state to that of a single-member cluster at index 1, whose entry adds the
 // member. State must not be used afterwards.
-func (h *Holdings) Alone(self uint64) (*statemachine.View, error) {
-	members, confState, err := h.newMembership(self, Refounding{})
+func (h *ReplayedState) ToSingleMember(self uint64) (*statemachine.View, error) {
+	members, confState, err := h.newMembership(self, NewClusterOptions{})
 	if err != nil {
 		return nil, err
 	}
-	h.state.machine.Refound(members, node.EncodeConfState(confState))
+	h.state.machine.RecoverAsNew(members, core.EncodeConfState(confState))
 	h.state.machine.Rebase(1, 1)
 	return h.state.machine.Publish(), nil
 }
 
 // Check recomputes the state's running hash and size. It requires that no value is lost. An error
 // indicates faulty memory or a bug.
-func (h *Holdings) Check() error {
+func (h *ReplayedState) Check() error {
 	if recorded, scanned := h.State.StateHash(), h.State.ScanStateHash(); recorded != scanned {
 		return fmt.Errorf("%w: the recorded state hash is %016x, but the recomputed hash is %016x", wal.ErrCorrupt, recorded, scanned)
 	}
@@ -111,7 +113,7 @@ func (h *Holdings) Check() error {
 
 // checkSnapshot loads a whole snapshot, and verifies its checksums, record order, hashes and member
 // identity. It modifies nothing.
-func checkSnapshot(config node.Config, ports node.Ports, info snapshot.Info) error {
+func checkSnapshot(config core.Config, ports node.Ports, info snapshot.Info) error {
 	config, err := config.WithDefaults()
 	if err != nil {
 		return err

@@ -9,52 +9,56 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/internal/lineage"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // This file creates clusters from an existing state, such as a backup. Each member is restored
 // independently from the same state.
 
-// BeginWith makes state the initial state of a cluster with the given members. It clears the old
+// SetInitialState makes state the initial state of a cluster with the given members. It clears the old
 // membership and the cluster version, which the new leader decides again.
-func BeginWith(state *statemachine.Imported, members []node.Peer) {
+func SetInitialState(state *statemachine.Imported, members []core.Peer) {
 	state.Index = uint64(len(members)) + 1
-	state.Term = node.RestoredEntryTerm
+	state.Term = core.RestoredEntryTerm
 	state.ClusterVersion = ""
 	state.Downgrade = statemachine.Downgrade{}
 	state.Members = nil
 	state.Removed = nil
 	voters := &raftpb.ConfState{}
 	for _, p := range members {
-		state.Members = append(state.Members, statemachine.MemberInfo{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs})
+		state.Members = append(state.Members, logentry.MemberInfo{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs})
 		voters.Voters = append(voters.Voters, uint64(p.ID))
 	}
 	slices.Sort(voters.Voters)
-	state.ConfState = node.EncodeConfState(voters)
+	state.ConfState = core.EncodeConfState(voters)
 }
 
-// WriteBeginning writes a member's initial state to the empty disks of to. build creates the state,
+// WriteInitialData writes a member's initial state to the empty disks of to. build creates the state,
 // and streams its large values to the member's value files. The machine cannot read those values
 // after WriteBeginning returns.
-func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.Outside) (*statemachine.Machine, error)) (err error) {
+func WriteInitialData(config core.Config, to node.Ports, build func(store.External) (*statemachine.Machine, error)) (err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return err
 	}
-	files, err := node.OpenValues(config, to.SnapshotDisk)
+	files, err := storage.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	outside := node.OutsideOf(&config.Limits, files)
-	outside.Filed = true
+	outside := storage.ExternalOf(&config.Limits, files)
+	outside.FilesAllowed = true
 	machine, err := build(outside)
 	if err != nil {
 		return err
 	}
-	err = node.WriteRest(machine, files)
+	err = storage.WriteRest(machine, files)
 	if err == nil && len(files.List()) == 0 {
 		// An existing file permits the member to use value files. It may have less memory than this
 		// process.
@@ -65,23 +69,23 @@ func WriteBeginning(config node.Config, to node.Ports, build func(statemachine.O
 	}
 	view := machine.Publish()
 	content := config.Limits.SnapshotOf(view)
-	content.Naming = true
+	content.ReferenceFiles = true
 	defer content.Close() // never fails
-	return writeInitialState(config, to, view, content, files, node.FirstTermOf(view), 1)
+	return writeInitialState(config, to, view, content, files, core.FirstTermOf(view), 1)
 }
 
 // writeInitialState writes a snapshot of view, and a WAL that continues from it with the given term
 // and incarnation.
-func writeInitialState(config node.Config, to node.Ports, view *statemachine.View, content io.Reader, files *values.Files,
+func writeInitialState(config core.Config, to node.Ports, view *statemachine.View, content io.Reader, files *values.Files,
 	term, incarnation uint64) error {
 	mark := wal.SnapshotMark{ConfState: view.ConfState()}
 	mark.Index, mark.Term = view.Applied()
-	if _, err := node.WriteSnapshot(&config, to.SnapshotDisk, mark, content, files); err != nil {
+	if _, err := storage.WriteSnapshot(&config, to.SnapshotDisk, mark, content, files); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
 	// An empty record shows a later repair that the data has no cluster history yet. It replaces
 	// any older record.
-	if err := lineage.Write(to.WALDisk, to.SnapshotDisk, lineage.Record{}); err != nil {
+	if err := identity.Write(to.WALDisk, to.SnapshotDisk, identity.Record{}); err != nil {
 		return fmt.Errorf("write the lineage: %w", err)
 	}
 	log, _, err := wal.Open(to.WALDisk, config.Identity(), wal.Options{SegmentBytes: config.SegmentBytes})

@@ -15,9 +15,11 @@ import (
 	"path/filepath"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -33,26 +35,26 @@ type Data struct {
 	// LogGuessed is set if LogAt is the member's recorded WAL directory, not one that the user
 	// specified. If the data directory is a copy, another member may be writing there.
 	LogGuessed bool
-	// Lived is set if the member has run before; see node.Config.
-	Lived bool
+	// HasRun is set if the member has run before; see core.Config.
+	HasRun bool
 	// Damaged reports whether an error means corrupt data (wal.ErrCorrupt) or unreadable data. Only
 	// the disk's implementation can recognize the latter.
 	Damaged func(error) bool
-	// Corrupt returns node.ErrDiffers if the member's state was found to diverge from its peers',
+	// Corrupt returns integrity.ErrDiffers if the member's state was found to diverge from its peers',
 	// which no checksum detects. It may be nil.
 	Corrupt func(port.MemberID) error
 	Logger  port.Logger
-	Means
+	Resources
 }
 
-// Means are the resources and limits of an offline operation.
-type Means struct {
-	// Limits bound memory use, as in node.Config. Scratch creates temporary files, as in
+// Resources are the resources and limits of an offline operation.
+type Resources struct {
+	// Limits bound memory use, as in core.Config. Scratch creates temporary files, as in
 	// node.Ports.
-	Limits  node.Limits
+	Limits  core.Limits
 	Scratch func() (port.File, error)
 	// Observer, unless nil, receives the entries that a new cluster treats as committed.
-	Observer node.Observer
+	Observer core.Observer
 	// SegmentBytes is the size of the WAL segments that Recover writes, or 0 for the default.
 	SegmentBytes int64
 	// BeginBulk, unless nil, calls that method of the value files that a replay of backups fills.
@@ -68,7 +70,7 @@ func (d *Data) checkNotCorrupt(id wal.Identity) error {
 		return nil
 	}
 	err := d.Corrupt(port.MemberID(id.Member))
-	if errors.Is(err, node.ErrDiffers) {
+	if errors.Is(err, integrity.ErrDiffers) {
 		return fmt.Errorf("%w. Use another member's data. To use this data anyway, remove the "+
 			"file %s", err, filepath.Join(d.NotesAt, CorruptName))
 	}
@@ -81,67 +83,67 @@ func (d *Data) ports() node.Ports {
 }
 
 // config returns the configuration of the member that owns the data.
-func (d *Data) config(id wal.Identity) node.Config {
-	return node.Config{ID: port.MemberID(id.Member), ClusterID: id.Cluster, Lived: d.Lived, Limits: d.Limits}
+func (d *Data) config(id wal.Identity) core.Config {
+	return core.Config{ID: port.MemberID(id.Member), ClusterID: id.Cluster, HasRun: d.HasRun, Limits: d.Limits}
 }
 
 // ErrNoData is returned for a data directory that no member has written to yet.
 var ErrNoData = errors.New("the directory contains no member data yet")
 
-// Held is the result of Data.Read.
-type Held struct {
-	*Holdings
+// ReadResult is the result of Data.Read.
+type ReadResult struct {
+	*ReplayedState
 	Identity wal.Identity
-	Compared []Versus // other members' directories
-	Early    *Early   // nil if the WAL reaches its watermark
+	Compared []Comparison // other members' directories
+	ShortWAL *ShortWAL    // nil if the WAL reaches its watermark
 	// Corrupt is set if the state is marked as diverged. It may be inspected, but not restored.
 	Corrupt error
 	data    *Data
 }
 
-// Close closes Holdings, if any.
-func (h *Held) Close() {
-	if h.Holdings != nil {
-		h.Holdings.Close()
+// Close closes ReplayedState, if any.
+func (h *ReadResult) Close() {
+	if h.ReplayedState != nil {
+		h.ReplayedState.Close()
 	}
 }
 
-// Whole calls Holdings.Whole. After an error, Holdings is nil.
-func (h *Held) Whole(drop bool) error {
-	err := h.Holdings.Whole(drop)
+// CheckComplete calls ReplayedState.CheckComplete. After an error, ReplayedState is nil.
+func (h *ReadResult) CheckComplete(drop bool) error {
+	err := h.ReplayedState.CheckComplete(drop)
 	if err == nil {
 		return nil
 	}
 	h.Close()
-	h.Holdings = nil // two states may not fit in memory
+	h.ReplayedState = nil // two states may not fit in memory
 	return h.data.withSalvageAdvice(err)
 }
 
-// Alone calls Holdings.Alone, unless the state is marked as diverged.
-func (h *Held) Alone(self uint64) (*statemachine.View, error) {
+// ToSingleMember calls ReplayedState.ToSingleMember, unless the state is marked as diverged.
+func (h *ReadResult) ToSingleMember(self uint64) (*statemachine.View, error) {
 	if h.Corrupt != nil {
 		return nil, h.Corrupt
 	}
-	return h.Holdings.Alone(self)
+	return h.ReplayedState.ToSingleMember(self)
 }
 
 // Read replays the member's data, like the function Read. It returns ErrLaterEntries if one of
 // others has later entries, and ErrNoData if there is no data.
-func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
+func (d *Data) Read(committedOnly bool, others Others) (*ReadResult, error) {
 	summary, err := wal.Verify(d.Log)
-	if errors.Is(err, port.ErrNotExist) && !d.Lived {
+	if errors.Is(err, port.ErrNotExist) && !d.HasRun {
 		return nil, fmt.Errorf("%s: %w", d.Dir, ErrNoData)
 	}
 	if err != nil {
 		return nil, d.withSalvageAdvice(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
 	}
-	held := &Held{Identity: summary.Identity, Corrupt: d.checkNotCorrupt(summary.Identity), data: d}
+	held := &ReadResult{Identity: summary.Identity, Corrupt: d.checkNotCorrupt(summary.Identity), data: d}
 	held.Compared, err = others.compare(d, summary.Identity, summary.End())
 	if err != nil {
 		return nil, err
 	}
-	held.Early, err = readAllowingShortWAL(d.ports(), func(ports node.Ports) (err error) {
-		held.Holdings, err = Read(d.config(summary.Identity), ports, committedOnly)
+	held.ShortWAL, err = readAllowingShortWAL(d.ports(), func(ports node.Ports) (err error) {
+		held.ReplayedState, err = Read(d.config(summary.Identity), ports, committedOnly)
 		return err
 	})
 	if err != nil {
@@ -152,9 +154,9 @@ func (d *Data) Read(committedOnly bool, others Others) (*Held, error) {
 
 // ExamineLog calls wal.Examine on the member's WAL.
 func (d *Data) ExamineLog(opts wal.Examination) (summary *wal.Summary, err error) {
-	opts.Reach, err = wal.ReadReach(d.Snapshots)
+	opts.Watermark, err = wal.ReadWatermark(d.Snapshots)
 	if err != nil {
-		opts.Reach = nil // the WAL is readable without its watermark
+		opts.Watermark = nil // the WAL is readable without its watermark
 	}
 	summary, err = wal.Examine(d.Log, opts)
 	if errors.Is(err, port.ErrNotExist) {

@@ -9,11 +9,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/backup/etcddb"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // stored is a backup with some keys.
@@ -21,11 +24,11 @@ func stored(t *testing.T, keys ...string) *Backup {
 	t.Helper()
 	m := statemachine.New()
 	for i, key := range keys {
-		batch := statemachine.NewBatch(statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: uint64(i) + 1},
+		batch := logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: uint64(i) + 1},
 			[]*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte(key), Value: []byte("value")}}})
 		m.Apply(uint64(i)+1, 1, batch, true)
 	}
-	w, err := backup.NewWriter(m.Publish())
+	w, err := etcddb.NewWriter(m.Publish())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,12 +54,12 @@ func dataOn(log, snapshots *world.Disk) *Data {
 // founded is the data of a member of a new cluster that begins with a backup.
 func founded(t *testing.T, b *Backup) *Data {
 	t.Helper()
-	begins := NewCluster{ID: 7, Members: []node.Peer{{ID: 1, Name: "one", PeerURLs: []string{"http://one:2380"}}}}
-	build := func(o statemachine.Outside) (*statemachine.Machine, error) {
-		return b.State(begins.Beginning(o).Change)
+	begins := NewCluster{ID: 7, Members: []core.Peer{{ID: 1, Name: "one", PeerURLs: []string{"http://one:2380"}}}}
+	build := func(o store.External) (*statemachine.Machine, error) {
+		return b.State(begins.RestoreHooks(o).Change)
 	}
 	d := dataOn(world.NewDisk(), world.NewDisk())
-	if err := WriteBeginning(node.Config{ID: 1, ClusterID: 7}, d.ports(), build); err != nil {
+	if err := WriteInitialData(core.Config{ID: 1, ClusterID: 7}, d.ports(), build); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -77,7 +80,7 @@ func TestData_OnDisksInMemory(t *testing.T) {
 	}
 
 	to := dataOn(world.NewDisk(), world.NewDisk())
-	done, err := d.Recover(Refounding{Cluster: 9}, others, func() (node.Ports, error) { return to.ports(), nil })
+	done, err := d.Recover(NewClusterOptions{Cluster: 9}, others, func() (node.Ports, error) { return to.ports(), nil })
 	if err != nil || done.Before != 7 || done.Revision != 3 {
 		t.Fatalf("recovered %+v, error %v", done, err)
 	}
@@ -88,13 +91,13 @@ func TestData_OnDisksInMemory(t *testing.T) {
 		t.Errorf("data of two clusters was compared: error %v", err)
 	}
 
-	past, err := to.At(Moment{Revision: 3})
+	past, err := to.At(RecoveryTarget{Revision: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
 	again := dataOn(world.NewDisk(), world.NewDisk())
-	if done, err = past.Refound(Refounding{Cluster: 11}, again.ports()); err != nil || done.Before != 9 || done.Revision != 3 {
-		t.Errorf("wound back to %+v, error %v", done, err)
+	if done, err = past.RecoverAsNew(NewClusterOptions{Cluster: 11}, again.ports()); err != nil || done.Before != 9 || done.Revision != 3 {
+		t.Errorf("recovered to %+v, error %v", done, err)
 	}
 }
 

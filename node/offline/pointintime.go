@@ -11,24 +11,25 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/timeline"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/entrytimes"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 )
 
 // This file rebuilds an earlier state from one member's disks: it loads an older snapshot, and
-// replays the WAL up to the target. node.Config.RetainLog limits how far back that works.
+// replays the WAL up to the target. core.Config.RetainLog limits how far back that works.
 
-// Moment is a point in time, given by the field that is not zero.
-type Moment struct {
+// RecoveryTarget is a point in time, given by the field that is not zero.
+type RecoveryTarget struct {
 	Revision int64
 	Time     time.Time // to the second
 	Index    uint64    // of the log's last entry
 }
 
-func (m Moment) String() string {
+func (m RecoveryTarget) String() string {
 	switch {
 	case m.Revision != 0:
 		return fmt.Sprintf("revision %d", m.Revision)
@@ -38,8 +39,8 @@ func (m Moment) String() string {
 	return fmt.Sprintf("entry %d", m.Index)
 }
 
-// ErrNoMoment is returned if a member's data does not cover the recovery target.
-var ErrNoMoment = errors.New("node: this member's data does not cover that point in time")
+// ErrTargetNotCovered is returned if a member's data does not cover the recovery target.
+var ErrTargetNotCovered = errors.New("node: this member's data does not cover that point in time")
 
 // errTargetReached stops a replay at the recovery target.
 var errTargetReached = errors.New("recovery target reached")
@@ -47,7 +48,7 @@ var errTargetReached = errors.New("recovery target reached")
 // StateAt rebuilds the state at an earlier point in time, without modifying the disks. If the
 // member is running, StateAt may fail because files are removed, and succeed on a retry. It uses
 // the disks and Scratch of ports, and KnownFormat and Limits of config.
-func StateAt(config node.Config, ports node.Ports, target Moment) (*statemachine.Machine, error) {
+func StateAt(config core.Config, ports node.Ports, target RecoveryTarget) (*statemachine.Machine, error) {
 	re, err := newReplayer(config, ports)
 	if err != nil {
 		return nil, err
@@ -61,7 +62,7 @@ func StateAt(config node.Config, ports node.Ports, target Moment) (*statemachine
 
 // replayTo implements StateAt. The result has lost values only if no snapshot yields a complete
 // state.
-func (re *replayer) replayTo(target Moment) (*replay, error) {
+func (re *replayer) replayTo(target RecoveryTarget) (*replay, error) {
 	snapshots, err := snapshot.List(re.ports.SnapshotDisk)
 	if err != nil {
 		return nil, err
@@ -108,7 +109,7 @@ func (re *replayer) replayTo(target Moment) (*replay, error) {
 			errs = []error{errors.New("the retained history begins later")}
 		}
 	}
-	return nil, fmt.Errorf("%w: %v: %w", ErrNoMoment, target, errors.Join(errs...))
+	return nil, fmt.Errorf("%w: %v: %w", ErrTargetNotCovered, target, errors.Join(errs...))
 }
 
 // Reasons why the WAL cannot show whether entries precede a time.
@@ -123,7 +124,7 @@ func (re *replayer) withTimelineHint(err error, index uint64) error {
 	if !errors.Is(err, errNoTimestamps) {
 		return err
 	}
-	r, replayErr := re.replayTo(Moment{Index: index})
+	r, replayErr := re.replayTo(RecoveryTarget{Index: index})
 	if replayErr != nil {
 		return err
 	}
@@ -137,17 +138,17 @@ func (re *replayer) withTimelineHint(err error, index uint64) error {
 // lagged, been stopped, or recorded none. So the next write must have a later timestamp. With
 // errNoTimestamps, it returns the last index that is certain.
 func (re *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64, error) {
-	marks, err := timeline.Read(re.ports.SnapshotDisk)
+	marks, err := entrytimes.Read(re.ports.SnapshotDisk)
 	if err != nil {
 		return 0, err
 	}
 	if len(marks) == 0 {
 		return 0, fmt.Errorf("%w: it has no timestamps, because the member ran without "+
-			"--retain-log: specify a revision", ErrNoMoment)
+			"--retain-log: specify a revision", ErrTargetNotCovered)
 	}
-	checkpoint, ok := timeline.At(marks, t)
+	checkpoint, ok := entrytimes.At(marks, t)
 	if !ok {
-		return 0, fmt.Errorf("%w: %s is before %s, the earliest retained time", ErrNoMoment, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
+		return 0, fmt.Errorf("%w: %s is before %s, the earliest retained time", ErrTargetNotCovered, t.Format(time.RFC3339), marks[0].At.Format(time.RFC3339))
 	}
 	index, last := checkpoint.Index, checkpoint.Index
 	newest := newestSnapshotEnd(snapshots)
@@ -183,7 +184,7 @@ func (re *replayer) indexAtTime(t time.Time, snapshots []snapshot.Info) (uint64,
 	if err = cmp.Or(uncertainty, err); err != nil {
 		err = fmt.Errorf("%w: %s: cannot determine whether the entries after %d are later than "+
 			"that: %w. Use another member's data, or specify a revision",
-			ErrNoMoment, t.Format(time.RFC3339), index, err)
+			ErrTargetNotCovered, t.Format(time.RFC3339), index, err)
 	}
 	return index, err
 }
@@ -203,7 +204,7 @@ var errPastEndOfWAL = errors.New("the WAL ends")
 
 // replayFromSnapshotTo replays up to the target from a snapshot, or from the start of the WAL if
 // start is zero. It returns nil if the snapshot is after the target.
-func replayFromSnapshotTo(re *replayer, start snapshot.Info, newest wal.LogEnd, target Moment) (r *replay, err error) {
+func replayFromSnapshotTo(re *replayer, start snapshot.Info, newest wal.LogEnd, target RecoveryTarget) (r *replay, err error) {
 	until := int64(math.MaxInt64)
 	if target.Revision != 0 {
 		until = target.Revision
@@ -265,7 +266,7 @@ func (re *replayer) snapshotIdentity(info snapshot.Info) (wal.Identity, error) {
 		return id, err
 	}
 	// Other WAL errors surface during the replay.
-	if walOwner, _, _, err := wal.Whose(re.ports.WALDisk); err == nil && walOwner != id {
+	if walOwner, _, _, err := wal.ReadIdentity(re.ports.WALDisk); err == nil && walOwner != id {
 		return id, fmt.Errorf("%w: the WAL belongs to cluster %x member %x, but %s to cluster %x "+
 			"member %x: specify the directories of the same member",
 			wal.ErrIdentity, walOwner.Cluster, walOwner.Member, info.Name, id.Cluster, id.Member)
@@ -280,12 +281,12 @@ func (re *replayer) likelyReferencesLoss(info snapshot.Info, loss statemachine.L
 	if !loss.Any() || info.Index == 0 {
 		return false
 	}
-	later, _ := isAfterTarget(re, info, Moment{Revision: loss.Values[0].Revision.Main - 1})
+	later, _ := isAfterTarget(re, info, RecoveryTarget{Revision: loss.Values[0].Revision.Main - 1})
 	return later
 }
 
 // isAfterTarget reports whether a snapshot is later than the recovery target.
-func isAfterTarget(re *replayer, start snapshot.Info, target Moment) (bool, error) {
+func isAfterTarget(re *replayer, start snapshot.Info, target RecoveryTarget) (bool, error) {
 	if target.Revision == 0 {
 		return start.Index > target.Index, nil
 	}
@@ -297,10 +298,10 @@ func isAfterTarget(re *replayer, start snapshot.Info, target Moment) (bool, erro
 	return revision > target.Revision, errors.Join(err, r.Close())
 }
 
-// RefoundAt is Refound for an earlier state; see StateAt. The member may be running. The member and
-// cluster ids are read from the WAL, not from config.
-func RefoundAt(config node.Config, ports node.Ports, target Moment, opts Refounding, to node.Ports) (remains Remains, err error) {
-	id, incarnation, term, err := wal.Whose(ports.WALDisk)
+// RecoverAsNewAt is RecoverAsNew for an earlier state; see StateAt. The member may be running. The
+// member and cluster ids are read from the WAL, not from config.
+func RecoverAsNewAt(config core.Config, ports node.Ports, target RecoveryTarget, opts NewClusterOptions, to node.Ports) (remains DataSummary, err error) {
+	id, incarnation, term, err := wal.ReadIdentity(ports.WALDisk)
 	if err != nil {
 		return remains, err
 	}
@@ -314,7 +315,7 @@ func RefoundAt(config node.Config, ports node.Ports, target Moment, opts Refound
 		return remains, err
 	}
 	defer r.close()
-	remains = Remains{Revision: r.machine.Revision(), Members: r.machine.Members()}
+	remains = DataSummary{Revision: r.machine.Revision(), Members: r.machine.Members()}
 	remains.Index, remains.Term = r.machine.Applied()
 	remains.Committed = remains.Index
 	err = remains.writeNewCluster(config, r, max(term, remains.Term), incarnation+1, opts, to)

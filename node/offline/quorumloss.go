@@ -10,16 +10,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/internal/core"
-	"github.com/detcd/detcd/node/internal/identity"
-	"github.com/detcd/detcd/node/internal/lineage"
-	"github.com/detcd/detcd/node/internal/membership"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // This file recovers from permanent quorum loss, using the disks of one stopped member.
@@ -28,29 +28,29 @@ import (
 // acknowledged once a quorum has it, and a member learns that slightly later, so the last entries
 // may have been acknowledged. The clients of the other entries do not know the outcome.
 
-// ErrNotAlone is returned if a member cannot become the sole member, because it was removed or
+// ErrNotSoleVoter is returned if a member cannot become the sole member, because it was removed or
 // never joined a cluster.
-var ErrNotAlone = errors.New("node: cannot force a new cluster from this member")
+var ErrNotSoleVoter = errors.New("node: cannot force a new cluster from this member")
 
-// Remains summarizes a member's data after its whole WAL is applied.
-type Remains struct {
+// DataSummary summarizes a member's data after its whole WAL is applied.
+type DataSummary struct {
 	// Index and Term identify the last entry. Committed is the member's commit index.
 	Index, Term, Committed uint64
 	Revision               int64
-	Members                []statemachine.MemberInfo
-	// Dropped lists the lost values that the new cluster omits; see Refounding.DropLost.
+	Members                []logentry.MemberInfo
+	// Dropped lists the lost values that the new cluster omits; see NewClusterOptions.DropLost.
 	Dropped statemachine.Loss
 }
 
 // replayedMember is a member's WAL, and the state replayed from it.
 type replayedMember struct {
-	pendingWAL *wal.Found // the caller must call Begin or Close
+	pendingWAL *wal.Opened // the caller must call Begin or Close
 	recovered  *wal.Recovered
 	*replay
 }
 
-func (r *replayedMember) summary() Remains {
-	remains := Remains{Revision: r.machine.Revision(), Members: r.machine.Members(), Committed: r.recovered.HardState.GetCommit()}
+func (r *replayedMember) summary() DataSummary {
+	remains := DataSummary{Revision: r.machine.Revision(), Members: r.machine.Members(), Committed: r.recovered.HardState.GetCommit()}
 	remains.Index, remains.Term = r.machine.Applied()
 	if s := r.recovered.Snapshot; s != nil {
 		remains.Committed = max(remains.Committed, s.Index)
@@ -63,7 +63,7 @@ func (r *replayedMember) summary() Remains {
 const termGap = 1000
 
 // replayMember reads a member's disks and applies its whole WAL. It modifies nothing.
-func replayMember(config node.Config, ports node.Ports) (*replayedMember, error) {
+func replayMember(config core.Config, ports node.Ports) (*replayedMember, error) {
 	pendingWAL, err := node.ReadLog(config, ports)
 	if err != nil {
 		return nil, err
@@ -88,13 +88,13 @@ func (re *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, unti
 }
 
 // decodeEntry returns an entry's payload, or nil if it has none.
-func decodeEntry(e *raftpb.Entry, known format.Version) (*statemachine.Envelope, error) {
+func decodeEntry(e *raftpb.Entry, known format.Version) (*logentry.Proposal, error) {
 	p, err := core.Decode(e, known, nil)
-	return p.Envelope, err
+	return p.Proposal, err
 }
 
 // applyDecoded is applyTo for an entry that decodeEntry has read.
-func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *statemachine.Envelope,
+func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *logentry.Proposal,
 	until int64) error {
 	if envelope == nil {
 		machine.ApplyNothing(e.GetIndex(), e.GetTerm())
@@ -109,14 +109,14 @@ var (
 	markUncommittedTailKept = mark.Rare("a forced start keeps entries above the commit index")
 )
 
-// StandAlone forces a new cluster in place: it makes a stopped member the sole member. The member
+// ForceNewCluster forces a new cluster in place: it makes a stopped member the sole member. The member
 // id, cluster id and Raft log are kept. Appended entries remove the other members, so one that
-// returns learns that it was removed. StandAlone uses the disks and logger of ports.
+// returns learns that it was removed. ForceNewCluster uses the disks and logger of ports.
 //
 // The WAL stays as it is, and changed is false, if the disks are empty, or the member is already
 // alone and has no continuous backup. Since data format 13, a member with data begins a new
 // cluster history.
-func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed bool, err error) {
+func ForceNewCluster(config core.Config, ports node.Ports) (remains DataSummary, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, false, err
 	}
@@ -129,10 +129,10 @@ func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed 
 	changes := r.singleMemberChanges(uint64(config.ID), membership.NewDiskID(&config))
 	if _, isMember := r.machine.Member(uint64(config.ID)); !isMember && !r.recovered.Empty {
 		return remains, false, errors.Join(fmt.Errorf("%w: according to its WAL, which ends with "+
-			"entry %d, member %x is not in cluster %x", ErrNotAlone, remains.Index,
+			"entry %d, member %x is not in cluster %x", ErrNotSoleVoter, remains.Index,
 			uint64(config.ID), config.ClusterID), r.pendingWAL.Close())
 	}
-	hasBackups := r.machine.Shipping().History != ""
+	hasBackups := r.machine.BackupProgress().History != ""
 	if r.recovered.Empty {
 		return remains, false, r.pendingWAL.Close()
 	}
@@ -162,20 +162,20 @@ func StandAlone(config node.Config, ports node.Ports) (remains Remains, changed 
 }
 
 // beginHistory starts a new cluster history, because the other members may continue the old one.
-func beginHistory(config *node.Config, ports node.Ports, version format.Version) error {
+func beginHistory(config *core.Config, ports node.Ports, version format.Version) error {
 	if version < format.Admission {
 		return nil // members of an older build must be able to join
 	}
 	// Removed members accept their removal only from a peer with the same origin (port.Formats), or
 	// an unknown one.
 	var origin identity.Origin
-	record, err := lineage.Read(ports.WALDisk, ports.SnapshotDisk)
+	record, err := identity.Read(ports.WALDisk, ports.SnapshotDisk)
 	if err == nil && record.Final {
 		origin = record.Genesis.Origin()
 	}
-	return lineage.Write(ports.WALDisk, ports.SnapshotDisk, lineage.Record{
+	return identity.Write(ports.WALDisk, ports.SnapshotDisk, identity.Record{
 		Disk:    record.Disk, // both copies must agree on it after a crash between the writes
-		Genesis: identity.Forced(config.ID, membership.NewDiskID(config), origin),
+		Genesis: identity.ForcedGenesis(config.ID, membership.NewDiskID(config), origin),
 		Final:   true,
 	})
 }
@@ -192,21 +192,21 @@ func (r *replayedMember) hasUncommittedConfChange(committed uint64) bool {
 // ends before its admission, they also admit disk.
 func (r *replayedMember) singleMemberChanges(
 	self uint64, disk identity.DiskID,
-) (changes []statemachine.MemberChange) {
+) (changes []logentry.MemberChange) {
 	for _, m := range r.machine.Members() {
 		switch {
 		case m.ID != self:
-			changes = append(changes, statemachine.MemberChange{Kind: statemachine.Remove, Member: statemachine.MemberInfo{ID: m.ID}})
+			changes = append(changes, logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: m.ID}})
 		case m.Pending:
-			activate := statemachine.MemberChange{Kind: statemachine.Activate, Member: statemachine.MemberInfo{ID: m.ID}}
+			activate := logentry.MemberChange{Kind: logentry.Activate, Member: logentry.MemberInfo{ID: m.ID}}
 			changes = slices.Insert(changes, 0, activate)
 		case m.Learner: // first, as there must always be a voter
-			changes = append([]statemachine.MemberChange{{Kind: statemachine.Promote, Member: statemachine.MemberInfo{ID: m.ID}}}, changes...)
+			changes = append([]logentry.MemberChange{{Kind: logentry.Promote, Member: logentry.MemberInfo{ID: m.ID}}}, changes...)
 		}
 	}
 	if m, _ := r.machine.Member(self); m.Vacant {
-		admitted := statemachine.MemberInfo{ID: self, Disk: uint64(disk)}
-		admit := statemachine.MemberChange{Kind: statemachine.Admit, Member: admitted}
+		admitted := logentry.MemberInfo{ID: self, Disk: uint64(disk)}
+		admit := logentry.MemberChange{Kind: logentry.Admit, Member: admitted}
 		changes = slices.Insert(changes, 0, admit)
 	}
 	return changes
@@ -214,15 +214,15 @@ func (r *replayedMember) singleMemberChanges(
 
 // applyMemberChanges encodes changes as entries, and applies them. They are self's proposals, in
 // its new incarnation and a new term, and they commit the whole WAL. The last entries end the
-// removed members' departures (statemachine.Farewell), so that their messages are never accepted:
+// removed members' departures (statemachine.DepartureDone), so that their messages are never accepted:
 // they may still form a quorum.
-func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.MemberChange) wal.Batch {
+func (r *replayedMember) applyMemberChanges(self uint64, changes []logentry.MemberChange) wal.Batch {
 	last, term := r.machine.Applied()
 	term = max(term, r.recovered.HardState.GetTerm()) + termGap
 	version := r.machine.Format()
 	var batch wal.Batch
-	next := func() statemachine.Origin {
-		return statemachine.Origin{Proposer: self, Incarnation: r.recovered.Incarnation,
+	next := func() logentry.Origin {
+		return logentry.Origin{Proposer: self, Incarnation: r.recovered.Incarnation,
 			Sequence: uint64(len(batch.Entries) + 1)}
 	}
 	write := func(entry *raftpb.Entry) {
@@ -230,28 +230,28 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []statemachine.
 		entry.Index = new(last)
 		entry.Term = new(term)
 		batch.Entries = append(batch.Entries, entry)
-		if err := (&replayer{config: node.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
+		if err := (&replayer{config: core.Config{KnownFormat: version}}).applyTo(r.machine, entry, math.MaxInt64); err != nil {
 			panic(fmt.Sprintf("node: apply a forced membership change: %v", err))
 		}
 	}
 	// End the backup series first: from here on, the bucket and the lost members may have other
 	// entries.
-	if history := r.machine.Shipping().History; history != "" {
-		end := statemachine.Envelope{Origin: next(),
-			Note: &statemachine.ShipNote{History: history, Ends: true}}
+	if history := r.machine.BackupProgress().History; history != "" {
+		end := logentry.Proposal{Origin: next(),
+			Note: &logentry.BackupNote{History: history, Ends: true}}
 		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: end.Encode(version)})
 	}
 	for i := range changes {
-		changes[i].By = statemachine.Itself
-		var origin statemachine.Origin
+		changes[i].By = statemachine.MemberCaller
+		var origin logentry.Origin
 		if version > format.Batches { // in older formats, a change has no origin
 			origin = next()
 		}
-		e := statemachine.NewChange(origin, &changes[i], version)
-		write(node.ChangeEntry(e.Change, e.Encode(version)))
+		e := logentry.NewChange(origin, &changes[i], version)
+		write(core.ChangeEntry(e.Change, e.Encode(version)))
 	}
 	for _, m := range r.machine.Departing() {
-		farewell := statemachine.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.Farewell(m.ID)})
+		farewell := logentry.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.DepartureDone(m.ID)})
 		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: farewell.Encode(version)})
 	}
 	if members := r.machine.Members(); len(members) != 1 || !members[0].Votes() {
@@ -266,7 +266,7 @@ func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) err
 	if err := log.Write(batch); err != nil {
 		return errors.Join(err, log.Close())
 	}
-	watermark, _, err := wal.OpenReach(snapshotDisk, log.Reach())
+	watermark, _, err := wal.OpenWatermark(snapshotDisk, log.Watermark())
 	if err == nil {
 		err = watermark.Close()
 	}
@@ -276,8 +276,8 @@ func writeAndCloseWAL(log *wal.Log, batch wal.Batch, snapshotDisk port.Disk) err
 // ErrNothingLeft is returned if a member's disks have no cluster data.
 var ErrNothingLeft = errors.New("node: there is nothing to recover: no entry was ever written")
 
-// Refounding holds the options for recovering a new cluster.
-type Refounding struct {
+// NewClusterOptions holds the options for recovering a new cluster.
+type NewClusterOptions struct {
 	// Cluster is the new cluster's id. It isolates the new cluster from old members that return.
 	Cluster uint64
 	// PeerURLs, if any, replace the member's peer URLs.
@@ -289,14 +289,14 @@ type Refounding struct {
 	RevisionBump int64
 	// StartRevision is as in NewCluster.
 	StartRevision int64
-	// DropLost discards lost values, as statemachine.Machine.Drop describes. Otherwise they cause a
-	// LostError.
+	// DropLost discards lost values, as statemachine.Machine.DropLostValues describes. Otherwise
+	// they cause a LostError.
 	DropLost bool
 }
 
 // FindMember finds a member by its name, its ID, or NAME=PEER-URL. The last form also names a
 // member that has not started yet, such as one that an earlier recovery kept.
-func (r *Remains) FindMember(name string) (member statemachine.MemberInfo, err error) {
+func (r *DataSummary) FindMember(name string) (member logentry.MemberInfo, err error) {
 	var known []string
 	var advice string
 	namePart, url, _ := strings.Cut(name, "=")
@@ -318,11 +318,11 @@ func (r *Remains) FindMember(name string) (member statemachine.MemberInfo, err e
 		name, strings.Join(known, ", "), advice)
 }
 
-// Refound recovers a new cluster from a member's data, and writes it to the disks of to. The member
-// keeps its id, and becomes the only voter. Its own disks are not modified. Refound uses the disks
-// and loggers of ports and to. The observer, if any, receives the entries that now count as
+// RecoverAsNew recovers a new cluster from a member's data, and writes it to the disks of to. The member
+// keeps its id, and becomes the only voter. Its own disks are not modified. RecoverAsNew uses the
+// disks and loggers of ports and to. The observer, if any, receives the entries that now count as
 // committed.
-func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Ports) (remains Remains, err error) {
+func RecoverAsNew(config core.Config, ports node.Ports, opts NewClusterOptions, to node.Ports) (remains DataSummary, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, err
 	}
@@ -344,7 +344,7 @@ func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Port
 	}
 	if ports.Observer != nil {
 		for _, e := range r.recovered.Entries {
-			ports.Observer.Committed(node.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
+			ports.Observer.Committed(core.LogEntry{Index: e.GetIndex(), Term: e.GetTerm(), Data: e.GetData()})
 		}
 	}
 	return remains, nil
@@ -352,7 +352,7 @@ func Refound(config node.Config, ports node.Ports, opts Refounding, to node.Port
 
 // writeNewCluster writes state as a new cluster's initial state. term is the highest that the
 // member has seen, and incarnation is its next one.
-func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incarnation uint64, opts Refounding, to node.Ports) error {
+func (r *DataSummary) writeNewCluster(config core.Config, state *replay, term, incarnation uint64, opts NewClusterOptions, to node.Ports) error {
 	members, confState, err := r.newMembership(uint64(config.ID), opts)
 	if err != nil {
 		return err
@@ -365,7 +365,7 @@ func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incar
 	for i := range members[1:] { // the kept members restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}
-	machine.Refound(members, node.EncodeConfState(confState))
+	machine.RecoverAsNew(members, core.EncodeConfState(confState))
 	// Bump the revision first, so that lost values in the history that it compacts do not count.
 	machine.SkipRevisions(skip)
 	r.Dropped, err = state.checkOrDropLost(opts.DropLost)
@@ -374,7 +374,7 @@ func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incar
 	}
 	r.Revision = machine.Revision() - skip
 	config.ClusterID = opts.Cluster
-	config.Life = opts.Cluster + term // the cluster id is the only random input offline
+	config.RunID = opts.Cluster + term // the cluster id is the only random input offline
 	if err := state.writeTo(config, to, term+termGap, incarnation); err != nil {
 		return err
 	}
@@ -382,13 +382,13 @@ func (r *Remains) writeNewCluster(config node.Config, state *replay, term, incar
 }
 
 // newMembership returns the members of the new cluster.
-func (r *Remains) newMembership(self uint64, opts Refounding) (members []statemachine.MemberInfo, cs *raftpb.ConfState, err error) {
+func (r *DataSummary) newMembership(self uint64, opts NewClusterOptions) (members []logentry.MemberInfo, cs *raftpb.ConfState, err error) {
 	voter, err := r.FindMember(fmt.Sprintf("%x", self))
 	if len(opts.PeerURLs) > 0 {
 		voter.PeerURLs = opts.PeerURLs
 	} else if err != nil {
 		return nil, nil, fmt.Errorf("%w: it was removed from the old cluster, so its address is "+
-			"unknown: specify its peer URLs", ErrNotAlone)
+			"unknown: specify its peer URLs", ErrNotSoleVoter)
 	}
 	voter.ID = self
 	voter.Learner = false
@@ -400,10 +400,10 @@ func (r *Remains) newMembership(self uint64, opts Refounding) (members []statema
 		switch {
 		case err != nil:
 			return nil, nil, err
-		case slices.ContainsFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == learner.ID }):
+		case slices.ContainsFunc(members, func(m logentry.MemberInfo) bool { return m.ID == learner.ID }):
 			continue // self, or a duplicate
 		}
-		members = append(members, statemachine.MemberInfo{ID: learner.ID, PeerURLs: learner.PeerURLs, Learner: true})
+		members = append(members, logentry.MemberInfo{ID: learner.ID, PeerURLs: learner.PeerURLs, Learner: true})
 		cs.Learners = append(cs.Learners, learner.ID)
 	}
 	return members, cs, nil

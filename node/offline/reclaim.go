@@ -4,9 +4,10 @@ import (
 	"io"
 	"slices"
 
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // reclaimer keeps the value files of a replay as small as a member's. A log can hold far more
@@ -20,9 +21,9 @@ type reclaimer struct {
 	live  int64 // at the last check
 }
 
-func newReclaimer(outside statemachine.Outside) *reclaimer {
+func newReclaimer(outside store.External) *reclaimer {
 	files, _ := outside.Files.(*values.Files)
-	if files == nil || !outside.Filed {
+	if files == nil || !outside.FilesAllowed {
 		return &reclaimer{}
 	}
 	return &reclaimer{files: files, existing: len(files.List()), slack: outside.Memory}
@@ -54,7 +55,7 @@ func (r *reclaimer) shrink(m *statemachine.Machine) error {
 }
 
 // load reads a full backup, which has every version in full, and rebuilds the deltas.
-func (r *reclaimer) load(in io.Reader, outside statemachine.Outside) (*statemachine.Machine, error) {
+func (r *reclaimer) load(in io.Reader, outside store.External) (*statemachine.Machine, error) {
 	outside.BuildDeltas = r.files != nil
 	restorer := statemachine.NewRestorer(format.Newest, outside)
 	restorer.AfterRecord = r.reclaim
@@ -81,13 +82,13 @@ func (r *reclaimer) writeDeltas(m *statemachine.Machine) error {
 		if err != nil {
 			return err
 		}
-		delta := values.Value{KeyValue: kv, Like: newer, OnlyDifference: true}
+		delta := values.Value{KeyValue: kv, DeltaBase: newer, DeltaOnly: true}
 		pieces, written, err := r.files.Write([]values.Value{delta}, false)
 		if err != nil {
 			return err
 		}
 		if written[0] {
-			m.Differ(replaced, pieces[0])
+			m.MarkDelta(replaced, pieces[0])
 		}
 	}
 	return nil
@@ -127,10 +128,10 @@ func (r *reclaimer) collect(m *statemachine.Machine) error {
 // evacuate moves the live values out of a file, and removes it.
 func (r *reclaimer) evacuate(m *statemachine.Machine, file uint32) error {
 	if m.FileUse(file).Bytes > 0 {
-		live := m.Pieces(file)
-		pieces := make([]statemachine.Piece, len(live))
+		live := m.Extents(file)
+		pieces := make([]store.Extent, len(live))
 		for i := range live {
-			pieces[i] = live[i].Piece
+			pieces[i] = live[i].Extent
 		}
 		copies, err := r.files.Copy(pieces)
 		if err != nil {

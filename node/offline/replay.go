@@ -8,11 +8,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // replay is a state rebuilt from a snapshot and the entries after it. It does not modify the
@@ -39,12 +42,12 @@ func (e *LostError) Unwrap() error { return e.Values[0].ValueError }
 
 // replayer rebuilds states from a member's disks.
 type replayer struct {
-	config node.Config
+	config core.Config
 	ports  node.Ports
 }
 
 // newReplayer returns a replayer that takes the member's identity from the disks.
-func newReplayer(config node.Config, ports node.Ports) (*replayer, error) {
+func newReplayer(config core.Config, ports node.Ports) (*replayer, error) {
 	config.ID, config.ClusterID = 1, 1 // placeholders, which WithDefaults requires
 	config, err := config.WithDefaults()
 	return &replayer{config: config, ports: ports}, err
@@ -73,7 +76,7 @@ func (re *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 		return nil, err
 	}
 	if start.Index == 0 {
-		r.machine.KeepOutside(r.valueStorage())
+		r.machine.SetExternal(r.valueStorage())
 		return r, nil
 	}
 	mark := wal.SnapshotMark{Index: start.Index, Term: start.Term}
@@ -86,30 +89,30 @@ func (re *replayer) replayFrom(start snapshot.Info) (*replay, error) {
 }
 
 // valueStorage reads large values from the member's files, and writes new ones to scratch.
-func (r *replay) valueStorage() statemachine.Outside {
-	o := node.OutsideOf(&r.config.Limits, r.files)
+func (r *replay) valueStorage() store.External {
+	o := storage.ExternalOf(&r.config.Limits, r.files)
 	o.Files = r
-	o.Filed = true
+	o.FilesAllowed = true
 	o.Fits = r.ports.StateFits
-	o.Write = func(batch []statemachine.Unwritten) ([]statemachine.Piece, error) {
+	o.Write = func(batch []store.Unwritten) ([]store.Extent, error) {
 		kvs := make([][]byte, len(batch))
 		for i := range batch {
 			kvs[i] = batch[i].KeyValue
 		}
 		return r.scratch.write(kvs), nil
 	}
-	o.WriteAging = func(batch *statemachine.Aging) ([]statemachine.Piece, error) {
+	o.WriteAging = func(batch *store.Aging) ([]store.Extent, error) {
 		return r.scratch.write(batch.KeyValues()), nil
 	}
 	return o
 }
 
-// ReadPiece implements statemachine.ValueFiles.
-func (r *replay) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, error)) (kv []byte, err error) {
+// ReadExtent implements store.ValueFiles.
+func (r *replay) ReadExtent(p store.Extent, size int, base func() ([]byte, error)) (kv []byte, err error) {
 	if r.scratch.contains(p) {
 		kv, err = r.scratch.read(p)
 	} else {
-		kv, err = r.files.ReadPiece(p, size, base)
+		kv, err = r.files.ReadExtent(p, size, base)
 	}
 	if err != nil && !errors.Is(err, wal.ErrCorrupt) {
 		r.readErr = err
@@ -117,14 +120,14 @@ func (r *replay) ReadPiece(p statemachine.Piece, size int, base func() ([]byte, 
 	return kv, err
 }
 
-// apply applies an entry, stopping at revision until. After a statemachine.ValueError, the state
+// apply applies an entry, stopping at revision until. After a store.ValueError, the state
 // may differ from the member's, and must be discarded.
 func (r *replay) apply(e *raftpb.Entry, until int64) error {
 	err := r.applyTo(r.machine, e, until)
 	if err == nil {
 		err = r.machine.Shrink()
 	}
-	if errors.As(err, new(*statemachine.ValueError)) {
+	if errors.As(err, new(*store.ValueError)) {
 		if transient := r.transientError(); transient != nil {
 			return fmt.Errorf("WAL entry %d: %w", e.GetIndex(), transient)
 		}
@@ -198,26 +201,26 @@ func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err erro
 	if dropped, err = r.findLostValues(); err == nil && dropped.Any() && !drop {
 		return statemachine.Loss{}, &LostError{dropped}
 	}
-	r.machine.Drop(dropped)
+	r.machine.DropLostValues(dropped)
 	return dropped, err
 }
 
 // writeTo writes the state to the empty disks of a new member, copying its values to new files. If
 // the old member could not use value files, it writes none, so that an older build can read the
 // data.
-func (r *replay) writeTo(config node.Config, to node.Ports, term, incarnation uint64) (err error) {
-	files, err := node.OpenValues(config, to.SnapshotDisk)
+func (r *replay) writeTo(config core.Config, to node.Ports, term, incarnation uint64) (err error) {
+	files, err := storage.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
 		return err
 	}
 	view := r.machine.Publish()
 	content := config.Limits.SnapshotOf(view)
 	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
-		content.Carry = func(kv, base []byte) (statemachine.Piece, bool, error) {
+		content.CopyValues = func(kv, base []byte) (store.Extent, bool, error) {
 			small := len(kv) < config.Limits.SmallFrom // small values compress poorly
-			pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, Like: base}}, small)
+			pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, DeltaBase: base}}, small)
 			if err != nil {
-				return statemachine.Piece{}, false, err
+				return store.Extent{}, false, err
 			}
 			return pieces[0], isDelta[0], nil
 		}

@@ -8,19 +8,21 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Salvage is the intact part of damaged member data: the newest readable snapshot, and the WAL
 // after it up to the first damage. As in quorumloss.go, it includes entries that the member did not
 // know to be committed.
 type Salvage struct {
-	Remains
+	DataSummary
 	Member  port.MemberID
 	Cluster uint64
 	// Damage is why the replay stopped, or nil if it read the whole WAL.
@@ -35,7 +37,7 @@ type Salvage struct {
 
 // ReadIntact reads the salvageable data without modifying it, or returns ErrNothingLeft. It uses
 // the disks and Scratch of ports, and KnownFormat and Limits of config.
-func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
+func ReadIntact(config core.Config, ports node.Ports) (*Salvage, error) {
 	re, err := newReplayer(config, ports)
 	if err != nil {
 		return nil, err
@@ -54,7 +56,7 @@ func ReadIntact(config node.Config, ports node.Ports) (*Salvage, error) {
 		}
 		s, err := re.salvageFrom(start, newestSnapshotEnd(snapshots), nil)
 		switch {
-		case errors.Is(err, node.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
+		case errors.Is(err, core.ErrOutdated) || errors.Is(err, wal.ErrIdentity):
 			return nil, err // not damage: this needs a newer build, or another WAL
 		case err != nil && lossy == nil:
 			damage = errors.Join(damage, err)
@@ -129,7 +131,7 @@ func (re *replayer) salvageFrom(
 		s.Close()
 		return nil, readErr
 	}
-	if errors.As(err, new(*statemachine.ValueError)) {
+	if errors.As(err, new(*store.ValueError)) {
 		markSalvageStopsEarly.Hit()
 		s.Close()
 		return re.salvageFrom(start, newest, &unreplayableEntry{lastAttempted, err})
@@ -138,7 +140,7 @@ func (re *replayer) salvageFrom(
 	if end != nil {
 		s.Damage = end.err
 	}
-	if !errors.Is(err, node.ErrOutdated) {
+	if !errors.Is(err, core.ErrOutdated) {
 		s.Loss, err = s.state.findLostValues()
 	}
 	if err != nil {
@@ -162,18 +164,18 @@ func (s *Salvage) Close() {
 	s.state.machine = nil
 }
 
-// Refound writes the salvaged state as a new cluster, like the function Refound. The Salvage must
-// not be used afterwards.
-func (s *Salvage) Refound(opts Refounding, to node.Ports) (Remains, error) {
+// RecoverAsNew writes the salvaged state as a new cluster, like the function RecoverAsNew. The
+// Salvage must not be used afterwards.
+func (s *Salvage) RecoverAsNew(opts NewClusterOptions, to node.Ports) (DataSummary, error) {
 	config := s.state.config
 	config.ID = s.Member
 	config.ClusterID = s.Cluster
 	config, err := config.WithDefaults()
 	if err != nil {
-		return s.Remains, err
+		return s.DataSummary, err
 	}
 	err = s.writeNewCluster(config, s.state, s.term, s.incarnation+1, opts, to)
-	return s.Remains, err
+	return s.DataSummary, err
 }
 
 // StateHash returns the hash of the salvaged state.

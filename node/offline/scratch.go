@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // scratch is temporary storage for replayed values that do not fit in memory, because a replay must
@@ -34,14 +34,14 @@ const (
 var markScratch = mark.Rare("an offline replay spills values to a temporary file")
 
 // write stores key-values. It never fails.
-func (s *scratch) write(kvs [][]byte) []statemachine.Piece {
+func (s *scratch) write(kvs [][]byte) []store.Extent {
 	if s.create != nil {
 		if file, err := s.create(); err == nil {
 			s.file = file
 		}
 		s.create = nil
 	}
-	pieces := make([]statemachine.Piece, len(kvs))
+	pieces := make([]store.Extent, len(kvs))
 	for i, kv := range kvs {
 		if s.file != nil && !s.full {
 			_, err := s.file.WriteAt(kv, s.size)
@@ -63,9 +63,9 @@ func (s *scratch) write(kvs [][]byte) []statemachine.Piece {
 	return pieces
 }
 
-func (s *scratch) contains(p statemachine.Piece) bool { return p.File >= scratchFirstFile }
+func (s *scratch) contains(p store.Extent) bool { return p.File >= scratchFirstFile }
 
-func (s *scratch) read(p statemachine.Piece) ([]byte, error) {
+func (s *scratch) read(p store.Extent) ([]byte, error) {
 	if p.File == scratchInMemory {
 		return bytes.Clone(s.inMemory[p.Offset]), nil
 	}

@@ -6,31 +6,32 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // scratchValues returns value files that vanish with the process, and a function that frees them.
 // Where no temporary file can be created, as in a read-only container, values stay in memory.
-func (m *Means) scratchValues() (statemachine.Outside, func(), error) {
-	config, err := node.Config{ID: 1, ClusterID: 1, Limits: m.Limits}.WithDefaults() // any IDs
+func (m *Resources) scratchValues() (store.External, func(), error) {
+	config, err := core.Config{ID: 1, ClusterID: 1, Limits: m.Limits}.WithDefaults() // any IDs
 	if err != nil {
-		return statemachine.Outside{}, nil, err
+		return store.External{}, nil, err
 	}
 	disk := &scratchDisk{create: m.Scratch, files: map[string]port.File{}}
 	if !disk.writable() {
-		return statemachine.Outside{}, func() {}, nil
+		return store.External{}, func() {}, nil
 	}
-	files, err := node.OpenValues(config, disk)
+	files, err := storage.OpenValues(config, disk)
 	if err != nil {
-		return statemachine.Outside{}, nil, err
+		return store.External{}, nil, err
 	}
 	if m.BeginBulk != nil {
 		m.BeginBulk(files)
 	}
-	outside := node.OutsideOf(&config.Limits, files)
-	outside.Filed = true
+	outside := storage.ExternalOf(&config.Limits, files)
+	outside.FilesAllowed = true
 	return outside, func() { _ = files.Undo() }, nil // the content is no longer needed
 }
 
@@ -75,7 +76,7 @@ func (d *scratchDisk) Remove(name string) error {
 
 func (d *scratchDisk) List() ([]string, error) { return slices.Sorted(maps.Keys(d.files)), nil }
 func (*scratchDisk) Rename(_, _ string) error  { return errors.ErrUnsupported }
-func (*scratchDisk) Room() (int64, error)      { return 0, errors.ErrUnsupported }
+func (*scratchDisk) FreeSpace() (int64, error) { return 0, errors.ErrUnsupported }
 func (*scratchDisk) SyncDir() error            { return nil }
 
 // scratchHandle neither syncs nor closes its file.

@@ -7,12 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Damage describes one corruption in a data directory.
@@ -20,9 +21,9 @@ type Damage struct {
 	File   string `json:"file"` // path
 	Offset int64  `json:"offset"`
 	Reason string `json:"reason"`
-	// Spare is set if the member starts despite the damage: the data is unused, only retained for
+	// NonFatal is set if the member starts despite the damage: the data is unused, only retained for
 	// lagging followers, or a redundant copy of the lineage file.
-	Spare bool `json:"spare"`
+	NonFatal bool `json:"spare"`
 }
 
 // Verified is the result of Verify.
@@ -30,7 +31,7 @@ type Verified struct {
 	Identity  wal.Identity
 	Log       *wal.Summary // nil if missing, or damaged in a part that startup reads
 	Snapshots []snapshot.Info
-	State     *Holdings // nil if unreadable
+	State     *ReplayedState // nil if unreadable
 	Damages   []Damage
 	// Loss lists the unreadable values of State, or else of the salvaged state.
 	Loss statemachine.Loss
@@ -53,9 +54,9 @@ type Note struct {
 // is reported in the result. An error means that the verification could not run.
 func (d *Data) Verify(note Note) (*Verified, error) {
 	v := &Verified{}
-	watermark, err := wal.ReadReach(d.Snapshots)
+	watermark, err := wal.ReadWatermark(d.Snapshots)
 	if err != nil {
-		v.addDamage(d, d.SnapshotsAt, wal.ReachName, err, false)
+		v.addDamage(d, d.SnapshotsAt, wal.WatermarkName, err, false)
 	}
 	if note.Err != nil {
 		v.addDamage(d, d.NotesAt, note.Name, note.Err, false)
@@ -71,7 +72,7 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 			"data belongs to member %x of cluster %x", id.Member, id.Cluster,
 			v.Identity.Member, v.Identity.Cluster), false)
 	}
-	if v.Identity == (wal.Identity{}) && len(v.Damages) == 0 && !d.Lived {
+	if v.Identity == (wal.Identity{}) && len(v.Damages) == 0 && !d.HasRun {
 		return v, nil // no member data yet
 	}
 	if err := v.checkSnapshots(d); err != nil {
@@ -90,7 +91,7 @@ func (d *Data) Verify(note Note) (*Verified, error) {
 // countNonFatal counts the damages that do not prevent startup.
 func (v *Verified) countNonFatal() (n int) {
 	for _, d := range v.Damages {
-		if d.Spare {
+		if d.NonFatal {
 			n++
 		}
 	}
@@ -99,12 +100,12 @@ func (v *Verified) countNonFatal() (n int) {
 
 // addDamage records damage to a file in dir. A wal.CorruptError overrides the file and directory.
 func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool) {
-	damage := Damage{Reason: err.Error(), Spare: nonFatal}
+	damage := Damage{Reason: err.Error(), NonFatal: nonFatal}
 	if c := (*wal.CorruptError)(nil); errors.As(err, &c) {
 		file = c.File
 		damage.Offset = c.Offset
 		damage.Reason = c.Reason
-		if dir = d.LogAt; file == wal.ReachName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
+		if dir = d.LogAt; file == wal.WatermarkName || strings.HasPrefix(file, "snap-") || values.IsFile(file) {
 			dir = d.SnapshotsAt
 		}
 	}
@@ -112,10 +113,10 @@ func (v *Verified) addDamage(d *Data, dir, file string, err error, nonFatal bool
 	v.Damages = append(v.Damages, damage)
 }
 
-func (v *Verified) checkWAL(d *Data, watermark *wal.Reach) {
+func (v *Verified) checkWAL(d *Data, watermark *wal.Watermark) {
 	summary, err := wal.Examine(d.Log, wal.Examination{
-		Reach:   watermark,
-		Damaged: func(c *wal.CorruptError, nonFatal bool) { v.addDamage(d, d.LogAt, "", c, nonFatal) },
+		Watermark: watermark,
+		Damaged:   func(c *wal.CorruptError, nonFatal bool) { v.addDamage(d, d.LogAt, "", c, nonFatal) },
 	})
 	switch {
 	case errors.Is(err, port.ErrNotExist): // Read checks whether a WAL must exist
@@ -137,7 +138,7 @@ func (v *Verified) checkSnapshots(d *Data) error {
 	}
 	for _, info := range v.Snapshots {
 		nonFatal := v.Log != nil && v.Log.Snapshot.Index != info.Index
-		if err := checkSnapshot(d.config(v.Identity), d.ports(), info); errors.Is(err, node.ErrOutdated) {
+		if err := checkSnapshot(d.config(v.Identity), d.ports(), info); errors.Is(err, core.ErrOutdated) {
 			return err
 		} else if err != nil {
 			v.addDamage(d, d.SnapshotsAt, info.Name, err, nonFatal)
@@ -149,10 +150,10 @@ func (v *Verified) checkSnapshots(d *Data) error {
 // checkState replays the WAL on its snapshot, and checks the result.
 func (v *Verified) checkState(d *Data) {
 	state, err := Read(d.config(v.Identity), d.ports(), false)
-	if errors.As(err, new(*statemachine.ValueError)) {
+	if errors.As(err, new(*store.ValueError)) {
 		v.addDamage(d, d.LogAt, "", err, false)
-		if intact := d.ReadIntact(); intact.salvage != nil {
-			v.Loss, v.Advice = intact.salvage.Loss, fmt.Sprintf("%v. %s", err, intact.Say())
+		if intact := d.ReadSalvageable(); intact.salvage != nil {
+			v.Loss, v.Advice = intact.salvage.Loss, fmt.Sprintf("%v. %s", err, intact.Advice())
 		}
 		return
 	}

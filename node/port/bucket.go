@@ -11,7 +11,7 @@ import (
 //
 // Names are slash-separated. Storage, compression and encryption are transparent to callers.
 //
-// An error is transient unless it wraps ErrNotExist, ErrGarbled, or an error whose method
+// An error is transient unless it wraps ErrNotExist, ErrObjectCorrupt, or an error whose method
 // Permanent() returns true, such as for denied access.
 type Bucket interface {
 	// Put atomically stores the output of write, and returns its stored size. It calls write at
@@ -20,7 +20,7 @@ type Bucket interface {
 	// does. With an error, the size is that of the complete object, or 0.
 	Put(name string, write func(io.Writer) error) (stored int64, err error)
 	// Get reads an object. Its errors and the reader's wrap ErrNotExist for a missing object, and
-	// ErrGarbled for a damaged one. Other errors imply nothing about the object.
+	// ErrObjectCorrupt for a damaged one. Other errors imply nothing about the object.
 	Get(name string) (io.ReadCloser, error)
 	// List calls visit in name order for each object whose name has the prefix and is greater than
 	// after, until visit returns false.
@@ -29,8 +29,8 @@ type Bucket interface {
 	Remove(name string) error
 }
 
-// ErrGarbled means that a fetched object differs from the stored one.
-var ErrGarbled = errors.New("the object is damaged")
+// ErrObjectCorrupt means that a fetched object differs from the stored one.
+var ErrObjectCorrupt = errors.New("the object is damaged")
 
 // ErrNoKey means that no given key decrypts an object.
 var ErrNoKey = errors.New("the object is encrypted")

@@ -72,7 +72,7 @@ type Network interface {
 	// to unlisted members, and closes their connections. It does not block.
 	//
 	// A removed member is listed with Removed. The network drops its messages, and reports the
-	// removal when it connects (node.Member.Dismissed on that side). An unlisted member may be a
+	// removal when it connects (node.Member.ReportedRemoved on that side). An unlisted member may be a
 	// new one. If it belongs to the same cluster, its messages are delivered, and can be answered
 	// until the next call.
 	SetPeers(peers []Peer)
@@ -81,7 +81,7 @@ type Network interface {
 	ConnectedFor(member MemberID) time.Duration
 	// SetFormats sets the format versions for this member's handshakes, after each change. From
 	// then on no messages are exchanged with a peer that cannot read f.Needs. A peer's handshake is
-	// reported (node.Member.Greeted) before its later messages. It does not block.
+	// reported (node.Member.PeerConnected) before its later messages. It does not block.
 	SetFormats(f Formats)
 }
 
@@ -122,9 +122,9 @@ type Disk interface {
 	List() ([]string, error)
 	// SyncDir makes all creations, renames and removals so far durable.
 	SyncDir() error
-	// Room returns the free space in bytes, which other processes may take first. An error means
+	// FreeSpace returns the free space in bytes, which other processes may take first. An error means
 	// that it is unknown.
-	Room() (int64, error)
+	FreeSpace() (int64, error)
 }
 
 // File is one open file of a Disk.

@@ -14,7 +14,7 @@ import (
 // responded. The port authenticates by itself; an optional method, Logins() uint64, counts its
 // logins.
 type Source interface {
-	// Ask makes one call to one endpoint, without retries. It times out after SourcePatience,
+	// Ask makes one call to one endpoint, without retries. It times out after SourceTimeout,
 	// except for HashKV. The request is one of: RangeRequest, StatusRequest, MemberListRequest,
 	// AlarmRequest, HashKVRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, AuthStatusRequest, a
 	// LeaseRevokeRequest that names no lease, and an AuthenticateRequest that names no user.
@@ -33,8 +33,8 @@ type ProbeChecker interface {
 	CheckProbe(endpoint string, done func(error))
 }
 
-// SourcePatience is the timeout of Source.Ask.
-const SourcePatience = 5 * time.Second
+// SourceTimeout is the timeout of Source.Ask.
+const SourceTimeout = 5 * time.Second
 
 // Feed is a watch on the source. It buffers responses, on disk if necessary, as a lagging watch
 // burdens the source, and may be cancelled by a compaction.

@@ -1,6 +1,8 @@
 package watch
 
-import "github.com/detcd/detcd/mark"
+import (
+	"github.com/detcd/detcd/internal/mark"
+)
 
 // backlog decides whether live watchers get one response per revision. Normally they do, like
 // etcd's synced watchers: some clients read only the first event of a response. But each message

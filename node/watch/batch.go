@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sort"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
 
@@ -20,7 +20,7 @@ const (
 // batch holds whole revisions of events for one cohort, encoded once for all its watchers. The next
 // batch reuses the events and ends slices, but never encoded.
 type batch struct {
-	events    []statemachine.Event
+	events    []mvcc.Event
 	encoded   []byte
 	ends      []int // ends[i] is where the i-th event ends in encoded
 	next      int64 // the first revision not scanned
@@ -67,7 +67,7 @@ var markBatchFull = mark.New("a revision does not fit into the current watch res
 // fill collects and encodes the cohort's events in [from, until], within the limits. It takes at
 // least one whole revision, unless that revision is large. It may block on the disk, and fails if a
 // value is unreadable.
-func (b *batch) fill(events statemachine.EventIterator, c *cohort, from, until int64, limits batchLimits) (err error) {
+func (b *batch) fill(events mvcc.EventIterator, c *cohort, from, until int64, limits batchLimits) (err error) {
 	b.events = b.events[:0]
 	b.ends = b.ends[:0]
 	b.encoded = nil
@@ -216,14 +216,14 @@ func eventSize(kv, prev int, deleted bool) int {
 	return size
 }
 
-func sizeEventField(e statemachine.Event, prevKV bool) int {
+func sizeEventField(e mvcc.Event, prevKV bool) int {
 	kv, prev := e.Sizes(prevKV)
 	return pbfield.MessageSize(eventSize(kv, prev, e.Deleted()))
 }
 
 // appendEventField appends an `events` field of a WatchResponse: an mvccpb.Event{type, kv,
 // prev_kv}. The type PUT is 0, and is omitted. The event must be loaded.
-func appendEventField(dst []byte, e statemachine.Event, prevKV bool) []byte {
+func appendEventField(dst []byte, e mvcc.Event, prevKV bool) []byte {
 	kv, deleted := e.EncodedKV(), e.Deleted()
 	var prev []byte
 	if prevKV {

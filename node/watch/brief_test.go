@@ -7,14 +7,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A brief step tells what is at hand. It leaves values on the disk, and watches that catch up, to
 // the next whole step.
 func TestStream_StepsBriefly(t *testing.T) {
 	w, files := newWorld(t), &spoilt{}
-	w.local.KeepOutside(statemachine.Outside{From: 100, Files: files})
+	w.local.SetExternal(store.External{From: 100, Files: files})
 	large := strings.Repeat("v", 200)
 	w.put("small", "old")
 	w.put("large", large)

@@ -3,7 +3,8 @@ package watch
 import (
 	"fmt"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/mvcc"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // eventOptions are the filters and the prev_kv flag, which a cohort's watchers share.
@@ -21,12 +22,12 @@ func (o eventOptions) has(flag eventOptions) bool { return o&flag != 0 }
 
 // topic groups the watchers of one stream that watch the same range.
 type topic struct {
-	span     span
-	interest *Interest
-	live     [numEventOptions]*cohort // synced cohorts, by options
-	behind   []*cohort                // unsynced cohorts
-	slot     int                      // index in Stream.topics
-	removed  bool                     // it has no watchers left
+	span         span
+	watchedRange *WatchedRange
+	live         [numEventOptions]*cohort // synced cohorts, by options
+	behind       []*cohort                // unsynced cohorts
+	slot         int                      // index in Stream.topics
+	removed      bool                     // it has no watchers left
 	// markedRev is interest.markedRev at the start of a step with pending progress.
 	markedRev int64
 
@@ -53,7 +54,7 @@ type cohort struct {
 	// on go to all watchers.
 	maxWatcherNext int64
 	// awaitedValue is the last damaged value that the cohort waited for; see awaitRepair.
-	awaitedValue  *statemachine.ValueError
+	awaitedValue  *store.ValueError
 	nextResumable *cohort // in Stream.resumable
 }
 
@@ -73,7 +74,7 @@ type watcher struct {
 	resumesEarly bool
 }
 
-func (c *cohort) matches(e statemachine.Event) bool {
+func (c *cohort) matches(e mvcc.Event) bool {
 	if !c.topic.span.contains(e.Key()) {
 		return false
 	}

@@ -14,8 +14,8 @@ import (
 
 // threaded is a member whose turns run on one goroutine while streams run on others.
 type threaded struct {
-	hub  watch.Hub
-	view atomic.Pointer[statemachine.View]
+	registry watch.Registry
+	view     atomic.Pointer[statemachine.View]
 
 	mu      sync.Mutex
 	waiting []func()
@@ -35,11 +35,11 @@ func (m *threaded) later(f func()) {
 	m.waiting = append(m.waiting, f)
 }
 
-func (m *threaded) Attach(i *watch.Interest, from int64) {
-	m.later(func() { m.hub.Attach(i, from) })
+func (m *threaded) Attach(i *watch.WatchedRange, from int64) {
+	m.later(func() { m.registry.Attach(i, from) })
 }
 
-func (m *threaded) Detach(i *watch.Interest) { m.later(func() { m.hub.Detach(i) }) }
+func (m *threaded) Detach(i *watch.WatchedRange) { m.later(func() { m.registry.Detach(i) }) }
 
 func (m *threaded) turn(machine *statemachine.Machine) {
 	m.view.Store(machine.Publish())
@@ -47,7 +47,7 @@ func (m *threaded) turn(machine *statemachine.Machine) {
 	waiting := m.waiting
 	m.waiting = nil
 	m.mu.Unlock()
-	m.hub.Publish(m.view.Load(), false)
+	m.registry.Publish(m.view.Load(), false)
 	for _, f := range waiting {
 		f()
 	}
@@ -76,7 +76,7 @@ func TestStream_OnGoroutinesOfTheirOwn(t *testing.T) {
 		select {
 		case <-stopped:
 			m.turn(machine)
-			if got := m.hub.Stats(); got.Interests != 0 {
+			if got := m.registry.Stats(); got.WatchedRanges != 0 {
 				t.Errorf("in the end: %+v", got)
 			}
 			if others, _ := machine.PinnedViews(); others != 0 {

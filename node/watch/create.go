@@ -4,7 +4,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -65,7 +65,7 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	markWatchFuture.HitIf(w.next > head+1)
 	s.watchers[id] = w
 	s.addToCohort(w, s.topicFor(sp, head, auth), eventOptionsOf(r), head)
-	if s.options.May != nil {
+	if s.options.Authorize != nil {
 		s.authStale.Store(true) // an auth change may have been announced before this watch existed
 	}
 }
@@ -86,12 +86,12 @@ func authStateOf(v *statemachine.View) (a authState) {
 func (s *Stream) authorize(r *pb.WatchCreateRequest) (head int64, auth authState, authErr error) {
 	v := s.port.AcquireView()
 	defer v.Release()
-	if s.options.May != nil {
+	if s.options.Authorize != nil {
 		key := r.GetKey()
 		if len(key) == 0 {
 			key = []byte{0}
 		}
-		authErr = s.options.May(v, key, r.GetRangeEnd(), true)
+		authErr = s.options.Authorize(v, key, r.GetRangeEnd(), true)
 		if len(s.watchers) == 0 {
 			s.authState = authStateOf(v)
 		}
@@ -133,14 +133,14 @@ func (s *Stream) topicFor(sp span, head int64, auth authState) *topic {
 		return t
 	}
 	t := &topic{span: sp, slot: len(s.topics)}
-	t.interest = &Interest{span: sp, wake: func() { s.wakeTopic(t) }}
-	if s.options.May != nil {
-		t.interest.onAuthChange = s.handleAuthChange
-		t.interest.authState = auth
+	t.watchedRange = &WatchedRange{span: sp, wake: func() { s.wakeTopic(t) }}
+	if s.options.Authorize != nil {
+		t.watchedRange.onAuthChange = s.handleAuthChange
+		t.watchedRange.authState = auth
 	}
 	s.bySpan[sp] = t
 	s.topics = append(s.topics, t)
-	s.port.Attach(t.interest, head+1)
+	s.port.Attach(t.watchedRange, head+1)
 	return t
 }
 

@@ -10,9 +10,9 @@ type Cursor struct {
 	Watch int64 // the watch id
 	// Next is the first revision that the watch has not scanned.
 	Next int64
-	// Level reports that the watch is synced, and scans only revisions that the hub marks. Next may
-	// then be old.
-	Level bool
+	// Synced reports that the watch is synced, and scans only revisions that the registry marks.
+	// Next may then be old.
+	Synced bool
 	// Shared lists the watches that share this cursor, including this one, in joining order.
 	Shared []int64
 }
@@ -25,7 +25,7 @@ func (s *Stream) Cursors() []Cursor {
 		shared := make([]int64, len(c.watchers))
 		for i, w := range c.watchers {
 			shared[i] = w.id
-			all = append(all, Cursor{Watch: w.id, Next: max(w.next, c.next), Level: c.live, Shared: shared})
+			all = append(all, Cursor{Watch: w.id, Next: max(w.next, c.next), Synced: c.live, Shared: shared})
 		}
 	})
 	slices.SortFunc(all, func(a, b Cursor) int { return cmp.Compare(a.Watch, b.Watch) })

@@ -22,7 +22,7 @@ func TestCursors_TellHowFarEachWatchIs(t *testing.T) {
 	want := []watch.Cursor{
 		{Watch: 0, Next: 3, Shared: []int64{0, 1}},
 		{Watch: 1, Next: 3, Shared: []int64{0, 1}},
-		{Watch: 2, Next: 6, Level: true, Shared: []int64{2}},
+		{Watch: 2, Next: 6, Synced: true, Shared: []int64{2}},
 	}
 	if got := c.stream.Cursors(); !reflect.DeepEqual(got, want) {
 		t.Errorf("at first %+v", got)
@@ -33,7 +33,7 @@ func TestCursors_TellHowFarEachWatchIs(t *testing.T) {
 		t.Errorf("after a step of one revision %+v", got)
 	}
 	c.drain()
-	want[0].Next, want[0].Level, want[1].Next, want[1].Level = 6, true, 6, true
+	want[0].Next, want[0].Synced, want[1].Next, want[1].Synced = 6, true, 6, true
 	if got := c.stream.Cursors(); !reflect.DeepEqual(got, want) {
 		t.Errorf("at the end %+v", got)
 	}

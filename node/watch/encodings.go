@@ -1,9 +1,10 @@
 package watch
 
 import (
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/mvcc"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Encodings is a small cache of recently encoded large events. Streams that send an event at about
@@ -37,14 +38,14 @@ type encoding struct {
 // encodingKey identifies an event and its variant: with or without the previous value, which a
 // compaction may also have removed.
 type encodingKey struct {
-	revision             statemachine.Revision
+	revision             store.Revision
 	kvBytes, prevKVBytes int
 }
 
 var markEncodingShared = mark.Rare("a watch stream reuses another stream's encoding of a large event")
 
 // encode returns e as a response's events field of the given size. It may block on the disk.
-func (en *Encodings) encode(e *statemachine.Event, prevKV bool, size int) ([]byte, error) {
+func (en *Encodings) encode(e *mvcc.Event, prevKV bool, size int) ([]byte, error) {
 	kv, prev := e.Sizes(prevKV)
 	key := encodingKey{e.Revision(), kv, prev}
 	for _, cached := range en.list() {

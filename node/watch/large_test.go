@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 // client has watched them with prev_kv, and has not stepped since.
 func largeDelete(t *testing.T, o watch.Options, watches ...*pb.WatchCreateRequest) (*client, *spoilt) {
 	w, files := newWorld(t), &spoilt{}
-	w.local.KeepOutside(statemachine.Outside{From: 100, Files: files})
+	w.local.SetExternal(store.External{From: 100, Files: files})
 	for i := range largeKeys {
 		w.put(fmt.Sprintf("k/%02d", i), strings.Repeat(fmt.Sprintf("%02d", i), 100))
 	}
@@ -130,11 +130,11 @@ func TestLarge_EndsAWatchThatTakesItWhole(t *testing.T) {
 // No message begins that would meet damage, and the member hears of all of it at once.
 func TestLarge_WaitsForDamagedValuesBeforeItBegins(t *testing.T) {
 	var awaited []func()
-	c, files := largeDelete(t, watch.Options{Await: func(_ *statemachine.ValueError, done func()) {
+	c, files := largeDelete(t, watch.Options{Await: func(_ *store.ValueError, done func()) {
 		awaited = append(awaited, done)
 	}}, &pb.WatchCreateRequest{})
 	damaged := 0
-	c.w.local.KeepOutside(statemachine.Outside{From: 100, Files: files, Damaged: func(*statemachine.ValueError) { damaged++ }})
+	c.w.local.SetExternal(store.External{From: 100, Files: files, Damaged: func(*store.ValueError) { damaged++ }})
 	files.damaged = true
 	if out := c.drain(); len(out) > 0 || len(awaited) != 1 || damaged != largeKeys {
 		t.Fatalf("%d responses, %d waits, %d values are known to be damaged", len(out), len(awaited), damaged)

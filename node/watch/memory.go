@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // Scope selects the work of a step.

@@ -9,15 +9,15 @@ import (
 
 func keyOf(i int) []byte { return fmt.Appendf(nil, "/key/%08d", i) }
 
-// barePort is the port of a stream, with nothing behind it but a machine and a hub.
+// barePort is the port of a stream, with nothing behind it but a machine and a registry.
 type barePort struct {
-	m       *statemachine.Machine
-	hub     watch.Hub
-	waiting []func()
+	m        *statemachine.Machine
+	registry watch.Registry
+	waiting  []func()
 }
 
 func (p *barePort) publish() {
-	p.hub.Publish(p.m.Publish(), false)
+	p.registry.Publish(p.m.Publish(), false)
 	for _, f := range p.waiting {
 		f()
 	}
@@ -30,10 +30,10 @@ func (p *barePort) AcquireView() *statemachine.View {
 	return v
 }
 
-func (p *barePort) Attach(i *watch.Interest, from int64) {
-	p.waiting = append(p.waiting, func() { p.hub.Attach(i, from) })
+func (p *barePort) Attach(i *watch.WatchedRange, from int64) {
+	p.waiting = append(p.waiting, func() { p.registry.Attach(i, from) })
 }
 
-func (p *barePort) Detach(i *watch.Interest) {
-	p.waiting = append(p.waiting, func() { p.hub.Detach(i) })
+func (p *barePort) Detach(i *watch.WatchedRange) {
+	p.waiting = append(p.waiting, func() { p.registry.Detach(i) })
 }

@@ -3,7 +3,7 @@ package watch
 import (
 	"math"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -15,8 +15,8 @@ type progress struct {
 	due       int   // watchers whose periodic notification is due
 	target    int64 // the head at request time; no lower revision is reported
 	sentRev   int64 // highest revision sent with events or progress
-	// awaitsHub is set if a cohort could not scan up to the head in this step; see scheduleToHead.
-	awaitsHub bool
+	// awaitsRegistry is set if a cohort could not scan up to the head in this step; see scheduleToHead.
+	awaitsRegistry bool
 }
 
 func (p *progress) pending() bool { return p.requested > 0 || p.due > 0 }
@@ -63,14 +63,14 @@ func (p *progress) loadMarkedRevs(topics []*topic) {
 		return
 	}
 	for _, t := range topics {
-		t.markedRev = t.interest.markedRev()
+		t.markedRev = t.watchedRange.markedRev()
 	}
 }
 
 // scheduleForProgress schedules every idle cohort up to the head. A queued cohort follows once it
 // has finished its current work.
 func (s *Stream) scheduleForProgress(v *statemachine.View) {
-	s.progress.awaitsHub = false
+	s.progress.awaitsRegistry = false
 	for _, t := range s.topics {
 		for _, c := range t.live {
 			if c != nil && !c.queued {
@@ -80,17 +80,18 @@ func (s *Stream) scheduleForProgress(v *statemachine.View) {
 	}
 }
 
-var markProgressAwaitsHub = mark.Staged("watch progress waits for the hub, as unmarked events are compacted")
+var markProgressAwaitsRegistry = mark.Staged(
+	"watch progress waits for the registry: unmarked events are compacted")
 
 // scheduleToHead schedules an idle cohort for the few events that were published but not yet marked
-// when the step began. If a compaction has removed some of them, only the hub knows whether they
-// matched. It decides that in the current turn, or in the one that attaches the topic, and a later
-// step finds the mark.
+// when the step began. If a compaction has removed some of them, only the registry knows whether
+// they matched. It decides that in the current turn, or in the one that attaches the topic, and a
+// later step finds the mark.
 func (s *Stream) scheduleToHead(c *cohort, v *statemachine.View) {
 	head, first := v.Revision(), max(c.next, c.topic.markedRev+1)
 	if first < v.CompactRevision() && first <= head {
-		markProgressAwaitsHub.Hit()
-		s.progress.awaitsHub = true
+		markProgressAwaitsRegistry.Hit()
+		s.progress.awaitsRegistry = true
 		return
 	}
 	s.schedule(c, first, head)

@@ -46,8 +46,8 @@ func (w *world) change(t *rapid.T) {
 	}
 }
 
-// TestStream_ToldAsTheHistoryIs drives a member, its hub and several streams with all that a watch has, at random speeds, and holds
-// every answer against the history.
+// TestStream_ToldAsTheHistoryIs drives a member, its registry and several streams with all that a
+// watch has, at random speeds, and holds every answer against the history.
 func TestStream_ToldAsTheHistoryIs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)

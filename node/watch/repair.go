@@ -4,8 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A value that watchers need may be damaged on this member's disk. The member then fetches it from
@@ -31,7 +32,7 @@ func (s *Stream) handleReadError(c *cohort, v *statemachine.View, err error, out
 }
 
 func (s *Stream) awaitRepair(c *cohort, err error) bool {
-	var damaged *statemachine.ValueError
+	var damaged *store.ValueError
 	if s.options.Await == nil || !errors.As(err, &damaged) {
 		return false
 	}

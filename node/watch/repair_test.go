@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // spoilt are files of values that can be damaged.
@@ -17,7 +18,7 @@ type spoilt struct {
 	damaged bool
 }
 
-func (f *spoilt) ReadPiece(at statemachine.Piece, _ int, _ func() ([]byte, error)) ([]byte, error) {
+func (f *spoilt) ReadExtent(at store.Extent, _ int, _ func() ([]byte, error)) ([]byte, error) {
 	if f.damaged {
 		return nil, errors.New("damaged")
 	}
@@ -27,9 +28,9 @@ func (f *spoilt) ReadPiece(at statemachine.Piece, _ int, _ func() ([]byte, error
 // take has all large values leave the memory.
 func (f *spoilt) take(m *statemachine.Machine) {
 	found := m.Unwritten(0, 1<<20)
-	pieces := make([]statemachine.Piece, len(found))
+	pieces := make([]store.Extent, len(found))
 	for i := range found {
-		pieces[i] = statemachine.Piece{File: 1, Offset: int64(len(f.kvs)), Bytes: 1}
+		pieces[i] = store.Extent{File: 1, Offset: int64(len(f.kvs)), Bytes: 1}
 		f.kvs = append(f.kvs, found[i].KeyValue)
 	}
 	m.Written(found, pieces)
@@ -40,7 +41,7 @@ func (f *spoilt) take(m *statemachine.Machine) {
 func TestStream_WaitsForADamagedValue(t *testing.T) {
 	for _, mended := range []bool{true, false} {
 		w, files := newWorld(t), &spoilt{}
-		w.local.KeepOutside(statemachine.Outside{From: 100, Files: files})
+		w.local.SetExternal(store.External{From: 100, Files: files})
 		value := strings.Repeat("v", 200)
 		w.put("large", value)
 		w.catchUp()
@@ -48,7 +49,7 @@ func TestStream_WaitsForADamagedValue(t *testing.T) {
 		files.damaged = true
 
 		var awaited []func()
-		c := w.client(watch.Options{Await: func(v *statemachine.ValueError, done func()) {
+		c := w.client(watch.Options{Await: func(v *store.ValueError, done func()) {
 			if string(v.Key) != "large" {
 				t.Errorf("the value of %q is awaited", v.Key)
 			}
@@ -71,7 +72,7 @@ func TestStream_WaitsForADamagedValue(t *testing.T) {
 		out := c.drain()
 		switch {
 		case len(out) != 1 || out[0].WatchId != 1:
-			t.Errorf("mended %v: the client is told %v", mended, out)
+			t.Errorf("repaired %v: the client is told %v", mended, out)
 		case mended && (len(out[0].Events) != 1 || string(out[0].Events[0].Kv.Value) != value):
 			t.Errorf("the value is there again, and the client is told %v", out)
 		case !mended && (!out[0].Canceled || !strings.Contains(out[0].CancelReason, "can't be read")):

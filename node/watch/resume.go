@@ -4,13 +4,13 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
 )
 
 // This file ends a stream whose client will resume its watches on a new one.
 
-// ErrReauthenticate, as a result of Options.May, halts the whole stream instead of cancelling one
+// ErrReauthenticate, as a result of Options.Authorize, halts the whole stream instead of cancelling one
 // watch. The stream then takes no request and sends no event, and its owner calls End. clientv3
 // retries this code: it logs in again, and resumes.
 var ErrReauthenticate = status.Error(codes.Unavailable,
@@ -35,7 +35,7 @@ func (s *Stream) End() []Response {
 // and would get them twice.
 func (s *Stream) NotifyUnresumable() {
 	for _, t := range s.topics {
-		t.markedRev = t.interest.markedRev() // before the marks, as in a step
+		t.markedRev = t.watchedRange.markedRev() // before the marks, as in a step
 	}
 	s.takeMarks()
 	v := s.port.AcquireView()

@@ -13,13 +13,14 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/watch"
 )
 
-// TestScripts runs the stories in testdata: commands to one member's store, its hub and the streams of its clients, and below them what came of
-// each. After a change that is meant, `go test ./node/watch -run TestScripts -rewrite` writes the answers anew; read the difference before
-// you keep it.
+// TestScripts runs the stories in testdata: commands to one member's store, its registry and the
+// streams of its clients, and below them what came of each. After a change that is meant, `go test
+// ./node/watch -run TestScripts -rewrite` writes the answers anew; read the difference before you
+// keep it.
 //
 // Every line above the ---- is a command. A RANGE is a key, "a..c" (a and what follows, without c), "a.." (a and all that follows), "..c" (all before c),
 // or "all".
@@ -35,7 +36,7 @@ import (
 //	snapshot               a snapshot of the leader's takes the place of the member's store
 //	turn hold              what streams have attached by now waits for a later turn
 //	turn unpublished       a turn that is not over: what it has applied is not published yet
-//	turn unfinished        the view is published, and the hub does not know it yet; finish: now it does
+//	turn unfinished        the view is published, and the registry does not know it yet; finish: now it does
 //
 // Clients:
 //
@@ -55,7 +56,7 @@ import (
 //
 //	attach NAME RANGE [from=REVISION], detach NAME
 //	take NAME              takes the mark
-//	hub                    the hub's figures
+//	hub                    the registry's figures
 //
 // Every event that a stream tells is compared with the member's history, and no step may leave a view in use.
 func TestScripts(t *testing.T) {
@@ -66,7 +67,7 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			if filepath.Base(file) == "progress.txt" {
-				mark.Named("watch progress waits for the hub, as unmarked events are compacted").Expect(t)
+				mark.Named("watch progress waits for the registry: unmarked events are compacted").Expect(t)
 			}
 			s := &script{}
 			datadriven.RunTest(t, file, s.block)
@@ -76,13 +77,13 @@ func TestScripts(t *testing.T) {
 
 // script is one script under way.
 type script struct {
-	t         *testing.T
-	w         *world
-	streams   []*scripted
-	stream    *scripted // whom commands of clients are for
-	interests map[string]*watch.Interest
-	woken     []string // since the last turn began
-	told      []string
+	t       *testing.T
+	w       *world
+	streams []*scripted
+	stream  *scripted // whom commands of clients are for
+	watched map[string]*watch.WatchedRange
+	woken   []string // since the last turn began
+	told    []string
 	unfinished,
 	blind bool
 }
@@ -130,14 +131,14 @@ func (s *script) say(format string, args ...any) {
 }
 
 func (s *script) member(l line) {
-	*s = script{t: s.t, w: newWorld(s.t), interests: make(map[string]*watch.Interest), blind: l.has("blind")}
+	*s = script{t: s.t, w: newWorld(s.t), watched: make(map[string]*watch.WatchedRange), blind: l.has("blind")}
 	s.see()
 }
 
 // see has the member look at events before a compaction hides them.
 func (s *script) see() {
 	if !s.blind {
-		s.w.local.BeforeCompaction(func() { s.w.hub.Look(s.w.local.Changes, s.w.local.Revision()) })
+		s.w.local.BeforeCompaction(func() { s.w.registry.ScanBeforeCompaction(s.w.local.Changes, s.w.local.Revision()) })
 	}
 }
 
@@ -166,14 +167,14 @@ func (s *script) command(lines []line) int {
 		s.sayTurn()
 	case "finish":
 		s.woken, s.unfinished = nil, false
-		s.w.hub.Publish(s.w.view, false)
+		s.w.registry.Publish(s.w.view, false)
 		s.w.attach()
 		s.sayTurn()
 	case "attach", "detach", "take":
-		s.interest(l)
+		s.watchedRange(l)
 	case "hub":
-		h := s.w.hub.Stats()
-		s.say("%d interests: in %d keys and %d ranges; has seen revision %d", h.Interests, h.Keys, h.Ranges, h.Revision)
+		h := s.w.registry.Stats()
+		s.say("%d interests: in %d keys and %d ranges; has seen revision %d", h.WatchedRanges, h.Keys, h.Ranges, h.Revision)
 	case "stream":
 		s.open(l)
 	case "use":
@@ -260,19 +261,19 @@ func (s *script) sayTurn() {
 	s.say("%s", text)
 }
 
-func (s *script) interest(l line) {
+func (s *script) watchedRange(l line) {
 	name := l.word(0)
-	i := s.interests[name]
+	i := s.watched[name]
 	switch l.name {
 	case "attach":
 		key, end := l.span(1)
-		i = watch.NewInterest(key, end, func() { s.woken = append(s.woken, name) })
-		s.interests[name], s.woken = i, nil
-		if s.w.hub.Attach(i, l.number("from", 0)); len(s.woken) > 0 {
+		i = watch.NewWatchedRange(key, end, func() { s.woken = append(s.woken, name) })
+		s.watched[name], s.woken = i, nil
+		if s.w.registry.Attach(i, l.number("from", 0)); len(s.woken) > 0 {
 			s.say("%s is woken at once", name)
 		}
 	case "detach":
-		s.w.hub.Detach(i)
+		s.w.registry.Detach(i)
 	case "take":
 		if from, marked := i.Take(); marked {
 			s.say("%s: something from revision %d on", name, from)

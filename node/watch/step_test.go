@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // TestStep_ASearchInVainIsNotRepeated: whoever lags behind in many changes of few keys does not look for them by key in each step.
@@ -21,9 +22,9 @@ func TestStep_ASearchInVainIsNotRepeated(t *testing.T) {
 	p.publish()
 	v := p.AcquireView()
 	defer v.Release()
-	events, err := v.EventsIn([]byte("k"), nil, 2, v.Revision(), statemachine.SeekLimits{})
-	if err != nil || events.Vain() == 0 || events.Remaining() != revisions {
-		t.Fatalf("%d looks in vain, %d events, %v", events.Vain(), events.Remaining(), err)
+	events, err := v.EventsIn([]byte("k"), nil, 2, v.Revision(), mvcc.SeekLimits{})
+	if err != nil || events.Skipped() == 0 || events.Remaining() != revisions {
+		t.Fatalf("%d looks in vain, %d events, %v", events.Skipped(), events.Remaining(), err)
 	}
 	s := watch.NewStream(p, watch.Options{ChunkBytes: 10_000, Wake: func() {}})
 	s.Handle(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("k"), StartRevision: 2}}})

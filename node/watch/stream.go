@@ -3,8 +3,10 @@ package watch
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/atomic"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/mvcc"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Port is a stream's interface to its member. Its methods are safe for concurrent use, and do not
@@ -13,9 +15,9 @@ type Port interface {
 	// AcquireView returns a pinned view of the member's newest state, which the caller releases.
 	// Successive views never get older.
 	AcquireView() *statemachine.View
-	// Attach and Detach run Hub.Attach and Hub.Detach on the event loop, in call order.
-	Attach(i *Interest, from int64)
-	Detach(i *Interest)
+	// Attach and Detach run Registry.Attach and Registry.Detach on the event loop, in call order.
+	Attach(i *WatchedRange, from int64)
+	Detach(i *WatchedRange)
 }
 
 // Default bounds of a step and a response.
@@ -27,8 +29,8 @@ const (
 	PackBytesDefault = 2 << 20
 	// PackEventsDefault is the number of events at which a response takes no further revision.
 	PackEventsDefault = 16 << 10
-	// WalkPerLookDefault is the seek backoff: the events scanned per key of an abandoned seek.
-	WalkPerLookDefault = 32
+	// WalkPerLookupDefault is the seek backoff: the events scanned per key of an abandoned seek.
+	WalkPerLookupDefault = 32
 )
 
 // Options configures a stream.
@@ -47,8 +49,8 @@ type Options struct {
 	// has sent PackEvents responses without catching up.
 	PackBytes, PackEvents int
 	// Seek bounds the search for events by key. WalkPerLook is the backoff after an abandoned seek:
-	// the number of log events to scan per key that it visited (default WalkPerLookDefault).
-	Seek        statemachine.SeekLimits
+	// the number of log events to scan per key that it visited (default WalkPerLookupDefault).
+	Seek        mvcc.SeekLimits
 	WalkPerLook int
 	// Encodings shares large encoded events among streams. If it is nil, each stream encodes its
 	// own.
@@ -56,22 +58,22 @@ type Options struct {
 	// SharedBytes is the minimum size of a shared event (default 64 KiB, or 8 KiB for live
 	// watchers).
 	SharedBytes int
-	// May authorizes the stream's client to read a key range, given in the API's form, in v. It is
+	// Authorize authorizes the stream's client to read a key range, given in the API's form, in v. It is
 	// called for each new watch, with creating set, and for all watches when users or roles change.
 	// Denied watches are cancelled before the stream sends any event of that view. It runs only
 	// within the stream's methods. Nil allows everything. See also ErrReauthenticate.
-	May func(v *statemachine.View, key, end []byte, creating bool) error
+	Authorize func(v *statemachine.View, key, end []byte, creating bool) error
 	// Await starts the repair of a damaged value from peers. It calls done in a turn, once the
 	// value is repaired or no peer has it. If Await is nil, a watch that needs such a value is
 	// cancelled.
-	Await func(v *statemachine.ValueError, done func())
+	Await func(v *store.ValueError, done func())
 	// Whole reports whether a large response of this size can be sent as one message. If not, its
 	// watch is cancelled. Nil allows any size.
 	Whole func(bytes int) bool
 	// Buffered reports that a large response is built whole, and not sent in pieces.
 	Buffered bool
-	// Later calls a function in a later turn, to wake a stream that waits for the hub. If it is
-	// nil, Step reports more until the hub has caught up.
+	// Later calls a function in a later turn, to wake a stream that waits for the registry. If it
+	// is nil, Step reports more until the registry has caught up.
 	Later func(func())
 	// Wake signals that Step has work to do. It is called on the event loop, and must not block.
 	Wake func()
@@ -135,7 +137,7 @@ func NewStream(p Port, o Options) *Stream {
 		o.PackEvents = PackEventsDefault
 	}
 	if o.WalkPerLook <= 0 {
-		o.WalkPerLook = WalkPerLookDefault
+		o.WalkPerLook = WalkPerLookupDefault
 	}
 	return &Stream{port: p, options: o, watchers: make(map[int64]*watcher), bySpan: make(map[span]*topic)}
 }
@@ -197,7 +199,7 @@ func (s *Stream) Close() {
 	}
 	for _, t := range s.topics {
 		t.removed = true
-		s.port.Detach(t.interest)
+		s.port.Detach(t.watchedRange)
 	}
 	s.closed = true
 	s.starved = nil
@@ -236,7 +238,7 @@ func (s *Stream) removeCohort(c *cohort) {
 		return
 	}
 	t.removed = true
-	s.port.Detach(t.interest)
+	s.port.Detach(t.watchedRange)
 	delete(s.bySpan, t.span)
 	last := len(s.topics) - 1
 	s.topics[t.slot] = s.topics[last]

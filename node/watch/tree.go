@@ -11,18 +11,18 @@ type tree struct {
 }
 
 type node struct {
-	set         *interestSet
+	set         *rangeSet
 	priority    uint64
 	maxEnd      span // the span in this subtree that ends last
 	left, right *node
 }
 
 // appendContaining appends the sets of all ranges that contain key, in range order.
-func (t *tree) appendContaining(dst []*interestSet, key []byte) []*interestSet {
+func (t *tree) appendContaining(dst []*rangeSet, key []byte) []*rangeSet {
 	return t.root.appendContaining(dst, key)
 }
 
-func (n *node) appendContaining(dst []*interestSet, key []byte) []*interestSet {
+func (n *node) appendContaining(dst []*rangeSet, key []byte) []*rangeSet {
 	for n != nil && (n.maxEnd.open || string(key) < n.maxEnd.end) {
 		dst = n.left.appendContaining(dst, key)
 		if string(key) < n.set.span.start {
@@ -37,7 +37,7 @@ func (n *node) appendContaining(dst []*interestSet, key []byte) []*interestSet {
 }
 
 // get returns the set of a range, and creates it if needed.
-func (t *tree) get(s span) *interestSet {
+func (t *tree) get(s span) *rangeSet {
 	n := t.root
 	for n != nil {
 		c := compareSpans(s, n.set.span)
@@ -50,7 +50,7 @@ func (t *tree) get(s span) *interestSet {
 			n = n.right
 		}
 	}
-	set := newInterestSet(s)
+	set := newRangeSet(s)
 	t.root = t.root.insert(&node{set: set, priority: priorityOf(s), maxEnd: s})
 	t.len++
 	return set

@@ -102,18 +102,18 @@ func depth(n *node) int {
 
 func TestRoster_KeepsTheOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := interestList{slotIndex: setList}
-		var want []*Interest
+		r := rangeList{slotIndex: setList}
+		var want []*WatchedRange
 		for range rapid.IntRange(0, 200).Draw(t, "operations") {
 			if len(want) > 0 && rapid.Bool().Draw(t, "remove") {
 				at := rapid.IntRange(0, len(want)-1).Draw(t, "at")
 				r.remove(want[at])
 				want = slices.Delete(want, at, at+1)
 			} else {
-				want = append(want, &Interest{})
+				want = append(want, &WatchedRange{})
 				r.add(want[len(want)-1])
 			}
-			got := slices.DeleteFunc(slices.Clone(r.items), func(i *Interest) bool { return i == nil })
+			got := slices.DeleteFunc(slices.Clone(r.items), func(i *WatchedRange) bool { return i == nil })
 			if !slices.Equal(got, want) || r.len() != len(want) || len(r.items) > 2*len(want)+16 {
 				t.Fatalf("%d interests in %d places, want %d", len(got), len(r.items), len(want))
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // fataler is what *testing.T, *testing.B and *rapid.T have in common.
@@ -17,15 +18,16 @@ type fataler interface {
 	Fatalf(format string, args ...any)
 }
 
-// world is a member reduced to its machine, its hub and its turns. The leader's machine knows everything first, and the history is
-// written down as a reader of the answers would, without the event log.
+// world is a member reduced to its machine, its registry and its turns. The leader's machine knows
+// everything first, and the history is written down as a reader of the answers would, without the
+// event log.
 type world struct {
 	t             fataler
 	leader, local *statemachine.Machine
 	log           []*pb.InternalRaftRequest
 	applied       int // of log, by local
 	view          *statemachine.View
-	hub           watch.Hub
+	registry      watch.Registry
 	waiting       []func() // attachments and detachments for the next turn
 	hidden        bool     // a publication had events that a compaction hid at once
 	// beforeView, unless nil, is called once, when a view is asked for next. In a step, that is
@@ -47,14 +49,14 @@ func newWorld(t fataler) *world {
 	w := &world{t: t, leader: statemachine.New(), local: statemachine.New(), current: map[string]*mvccpb.KeyValue{}}
 	w.rev = w.leader.Revision()
 	w.view = w.local.Publish()
-	w.hub.Publish(w.view, false)
+	w.registry.Publish(w.view, false)
 	return w
 }
 
 func applyTo(t fataler, m *statemachine.Machine, r *pb.InternalRaftRequest) statemachine.Result {
 	t.Helper()
 	index, _ := m.Applied()
-	results, fresh := m.Apply(index+1, 1, &statemachine.Envelope{Origin: statemachine.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, Requests: []*pb.InternalRaftRequest{r}}, true)
+	results, fresh := m.Apply(index+1, 1, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}, Requests: []*pb.InternalRaftRequest{r}}, true)
 	if !fresh {
 		t.Fatalf("a request was taken for a repetition")
 	}
@@ -144,10 +146,10 @@ func (w *world) turn(n int) {
 
 func (w *world) publish(restored bool) {
 	w.view = w.local.Publish()
-	w.hidden = w.hidden || w.view.CompactRevision() > w.hub.Stats().Revision+1
+	w.hidden = w.hidden || w.view.CompactRevision() > w.registry.Stats().Revision+1
 	for w.local.CompactStep(100) {
 	}
-	w.hub.Publish(w.view, restored)
+	w.registry.Publish(w.view, restored)
 	w.attach()
 }
 
@@ -192,12 +194,12 @@ func (w *world) AcquireView() *statemachine.View {
 	return w.view
 }
 
-func (w *world) Attach(i *watch.Interest, from int64) {
-	w.waiting = append(w.waiting, func() { w.hub.Attach(i, from) })
+func (w *world) Attach(i *watch.WatchedRange, from int64) {
+	w.waiting = append(w.waiting, func() { w.registry.Attach(i, from) })
 }
 
-func (w *world) Detach(i *watch.Interest) {
-	w.waiting = append(w.waiting, func() { w.hub.Detach(i) })
+func (w *world) Detach(i *watch.WatchedRange) {
+	w.waiting = append(w.waiting, func() { w.registry.Detach(i) })
 }
 
 // client is a stream with what it was told.

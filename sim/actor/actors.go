@@ -6,9 +6,9 @@ package actor
 
 import (
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/internal/exchange"
+	"github.com/detcd/detcd/sim/client/exchange"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Actors holds the actors of one run.
@@ -21,8 +21,8 @@ type Actors struct {
 	hasQuotaOperator bool
 	// repeatRNG draws when operators repeat a request; nil: never.
 	repeatRNG *prng.Source
-	// OperatorOnCall lets the quota operator clear alarms while the other clients are quiet.
-	OperatorOnCall bool
+	// HasQuotaOperator lets the quota operator clear alarms while the other clients are quiet.
+	HasQuotaOperator bool
 }
 
 // New returns an empty set of actors.
@@ -40,10 +40,10 @@ type Kind struct {
 	Silent bool
 }
 
-// Plan names that other packages need. ExecutionerPart is waiterRevoker, TurnoverPart is
-// membershipOperator, and CalmClients are the clients of JoinCalm. The shrinker treats them
+// Plan names that other packages need. WaiterRevokerPart is waiterRevoker, MembershipChangePart is
+// membershipOperator, and FaultFreeClients are the clients of JoinFaultFree. The shrinker treats them
 // specially, as they have state that their requests do not capture.
-const ExecutionerPart, TurnoverPart, CalmClients = "executioner", "turnover", "clients in calm"
+const WaiterRevokerPart, MembershipChangePart, FaultFreeClients = "executioner", "turnover", "clients in calm"
 
 // Kinds lists the actors. They run beside the Setup.Clients clients, which send random requests
 // from a workload.Mix. Stored plans contain the names, which therefore must not change. Append new
@@ -58,7 +58,7 @@ var Kinds = []Kind{
 	{Name: "operator", Add: addQuotaOperator},
 	{Name: "echoes", Add: addReadAfterWrite},
 	{Name: "reapers", Add: addTombstoneCompactor},
-	{Name: ExecutionerPart, Add: addWaiterRevoker},
+	{Name: WaiterRevokerPart, Add: addWaiterRevoker},
 	{Name: "strangers", Add: maybeAddLeaseProber},
 	{Name: "sharers", Add: addSharedLeaseClients},
 	{Name: "downgrader", Add: addDowngrader},
@@ -71,7 +71,7 @@ var Kinds = []Kind{
 	{Name: "twins", Add: addBatchedPutPair},
 	{Name: "rowdies", Add: addBurstListers},
 	{Name: "slow readers", Add: func(r *Actors) { r.Checks.AddSlowReaders() }, Silent: true},
-	{Name: TurnoverPart, Add: startMembershipChanges},
+	{Name: MembershipChangePart, Add: startMembershipChanges},
 	{Name: "inquirers", Add: addInspectors},
 	{Name: "laggard", Add: addSlowCompactor},
 	{Name: "repeats", Add: allowRepeats, Silent: true},
@@ -97,7 +97,7 @@ func FollowPlan(a *Actors) {
 	maintenance := &planMaintenance{actors: a}
 	var membership *membershipOperator
 	a.Follow(func(e *plan.Event) func() {
-		if client.IsUpkeep(e.Request) {
+		if client.IsMaintenance(e.Request) {
 			return func() { maintenance.send(e) }
 		}
 		if membership == nil {
@@ -109,14 +109,14 @@ func FollowPlan(a *Actors) {
 	})
 }
 
-// JoinCalm repeats the fault phase's main activities in the steady-state phase, where their
+// JoinFaultFree repeats the fault phase's main activities in the steady-state phase, where their
 // responses have deadlines. It reactivates the watchers, and adds clients for keys, leases, locks
 // and elections.
-func JoinCalm(a *Actors) {
-	if !a.Plan.Has(CalmClients) {
+func JoinFaultFree(a *Actors) {
+	if !a.Plan.Has(FaultFreeClients) {
 		return
 	}
-	a.Part = CalmClients
+	a.Part = FaultFreeClients
 	for range 2 {
 		a.Add().Think()
 	}

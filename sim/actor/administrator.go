@@ -12,11 +12,11 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -54,7 +54,7 @@ func addAdministrator(a *Actors) {
 		}
 		return "the administrator is still changing users"
 	})
-	a.Pause(admin.Chance.Duration(0, 5*time.Second), func() {
+	a.Pause(admin.Rand.Duration(0, 5*time.Second), func() {
 		admin.runSteps(admin.setupSteps(true), admin.scheduleNext)
 	})
 }
@@ -66,7 +66,7 @@ const errTextOlderBuilds = "detcd: users and roles need all members to run this 
 func roleOf(user string) string { return user + "'s" }
 
 func (a *administrator) drawPassword() string {
-	return client.Passwords[a.Chance.Intn(len(client.Passwords))]
+	return client.Passwords[a.Rand.Intn(len(client.Passwords))]
 }
 
 // setupSteps returns the requests that create the initial users and roles, from any state.
@@ -111,7 +111,7 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 			steps = steps[1:]
 			pause = 50 * time.Millisecond
 		}
-		a.Run.World.After(a.Chance.Duration(pause/10, pause), world.Client, func() { a.runSteps(steps, done) })
+		a.Run.World.After(a.Rand.Duration(pause/10, pause), world.Client, func() { a.runSteps(steps, done) })
 	})
 }
 
@@ -119,15 +119,15 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 // then takes a request timeout, which may exceed this client's. Once there are users, such a build
 // cannot start.
 func (a *administrator) isHeldBack() bool {
-	return !a.anyLogged && slices.ContainsFunc(a.Run.Present(), func(s *cluster.Seat) bool {
+	return !a.anyLogged && slices.ContainsFunc(a.Run.Present(), func(s *cluster.Replica) bool {
 		return !s.Removed && s.Reads != 0 && s.Reads < format.Users
 	})
 }
 
 // send sends one request. certain reports whether it was applied.
 func (a *administrator) send(m proto.Message, done func(certain bool)) {
-	if a.Chance.Permille(200) {
-		a.Move()
+	if a.Rand.Permille(200) {
+		a.SwitchEndpoint()
 	}
 	var op int
 	r := a.Run
@@ -135,7 +135,7 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 		o := &r.History[op]
 		if ok {
 			a.recordPassword(m)
-		} else if client.Says(o.Err, errTextOlderBuilds) || r.Healed && a.isHeldBack() {
+		} else if client.HasMessage(o.Err, errTextOlderBuilds) || r.Healed && a.isHeldBack() {
 			verdict.NoUsers.If(&r.Counts, true)
 			a.settled = r.Healed
 			if !a.settled {
@@ -143,10 +143,10 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 			}
 			return
 		} else if o.Index == 0 {
-			a.Move()
+			a.SwitchEndpoint()
 		}
 		// A refusal at apply time is final: the user already exists, or does not.
-		done(ok || o.Outcome == linearizability.Refused && o.Index > 0 && !client.OfIdentity(o.Err))
+		done(ok || o.Outcome == linearizability.Rejected && o.Index > 0 && !client.OfIdentity(o.Err))
 	}
 	op = a.Send(m, "")
 }
@@ -169,10 +169,10 @@ func (a *administrator) recordPassword(m proto.Message) {
 func (a *administrator) scheduleNext() {
 	r := a.Run
 	maxDelay := 2 * time.Second
-	if a.Chance.Permille(200) {
+	if a.Rand.Permille(200) {
 		maxDelay = 6 * time.Second
 	}
-	r.Pause(a.Chance.Duration(0, maxDelay), func() {
+	r.Pause(a.Rand.Duration(0, maxDelay), func() {
 		switch {
 		case r.Healed:
 			a.settle()
@@ -187,7 +187,7 @@ func (a *administrator) scheduleNext() {
 // settle restores the permissions that the later phases need.
 func (a *administrator) settle() {
 	a.settling = true
-	a.runSteps(a.setupSteps(a.Chance.Permille(700)), func() { a.settled = true })
+	a.runSteps(a.setupSteps(a.Rand.Permille(700)), func() { a.settled = true })
 }
 
 // act makes one change, or a few related ones.
@@ -198,16 +198,16 @@ func (a *administrator) act() {
 			steps = append(steps, proto.Clone(step))
 		}
 	}
-	if nonRoot := a.nonRoot; len(steps) > 0 && nonRoot.Op < 0 && a.Chance.Permille(400) {
-		nonRoot.Move()
-		nonRoot.Send(proto.Clone(steps[a.Chance.Intn(len(steps))]), "")
+	if nonRoot := a.nonRoot; len(steps) > 0 && nonRoot.Op < 0 && a.Rand.Permille(400) {
+		nonRoot.SwitchEndpoint()
+		nonRoot.Send(proto.Clone(steps[a.Rand.Intn(len(steps))]), "")
 	}
 	a.runSteps(steps, a.scheduleNext)
 }
 
 // drawChanges draws a change or a query.
 func (a *administrator) drawChanges() (steps []proto.Message) {
-	c := a.Chance
+	c := a.Rand
 	g := client.Guests[c.Intn(len(client.Guests))]
 	other := client.Guests[c.Intn(len(client.Guests))]
 	switch c.Weighted([]int{8, 8, 4, 4, 4, 2, 2, 2, 3, 4}) {
@@ -287,12 +287,12 @@ func (a *administrator) passwordChanges(name string) []proto.Message {
 }
 
 func encodedHash(password string) string {
-	return base64.StdEncoding.EncodeToString([]byte(model.HashOf(password)))
+	return base64.StdEncoding.EncodeToString([]byte(model.HashPassword(password)))
 }
 
 // drawUserAdd returns a request that adds a user, sometimes without a password.
 func (a *administrator) drawUserAdd(name string) *pb.AuthUserAddRequest {
-	if a.Chance.Permille(150) {
+	if a.Rand.Permille(150) {
 		return &pb.AuthUserAddRequest{Name: name, Options: &authpb.UserAddOptions{NoPassword: true}}
 	}
 	r := &pb.AuthUserAddRequest{Name: name, Password: a.drawPassword(), HashedPassword: a.drawForgedHash()}
@@ -304,16 +304,16 @@ func (a *administrator) drawUserAdd(name string) *pb.AuthUserAddRequest {
 
 // drawForgedHash sometimes returns a hash to send with a password. Members must compute their own.
 func (a *administrator) drawForgedHash() string {
-	if a.Chance.Permille(200) {
-		return model.HashOf("")
+	if a.Rand.Permille(200) {
+		return model.HashPassword("")
 	}
 	return ""
 }
 
 // drawQuery draws a read of users or roles.
 func (a *administrator) drawQuery() proto.Message {
-	g := client.Guests[a.Chance.Intn(len(client.Guests))]
-	switch a.Chance.Intn(5) {
+	g := client.Guests[a.Rand.Intn(len(client.Guests))]
+	switch a.Rand.Intn(5) {
 	case 0:
 		return &pb.AuthStatusRequest{}
 	case 1:
@@ -328,7 +328,7 @@ func (a *administrator) drawQuery() proto.Message {
 
 // drawGrant draws a role's read or write permission for a key range.
 func (a *administrator) drawGrant(role string) *pb.AuthRoleGrantPermissionRequest {
-	c := a.Chance
+	c := a.Rand
 	group := []string{"a", "b", "z", leaseGroup, client.LockGroup}[c.Weighted([]int{3, 2, 7, 1, 1})]
 	key := func(n int) []byte { return fmt.Appendf(nil, "%s/%02d", group, n) }
 	p := &authpb.Permission{PermType: authpb.Permission_Type(c.Weighted([]int{3, 5, 4})), Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}

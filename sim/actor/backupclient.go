@@ -12,11 +12,12 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 const backupClientID = client.ObserverIDs + 600
@@ -28,7 +29,7 @@ type backupClient struct {
 	compactionRNG *prng.Source // see checkMidCompaction
 	followsPlan   bool         // a plan dictates the backups
 	// leaderless is when each member last lost its leader. It is never iterated.
-	leaderless map[*cluster.Seat]int64
+	leaderless map[*cluster.Replica]int64
 }
 
 // addBackupClient adds one to some runs.
@@ -39,14 +40,14 @@ func addBackupClient(a *Actors) {
 }
 
 func newBackupClient(a *Actors) *backupClient {
-	c := &client.Connection{Run: a.Clients, ID: backupClientID, Chance: a.World.Stream("archivist"), At: a.Seats[0],
+	c := &client.Connection{Run: a.Clients, ID: backupClientID, Rand: a.World.Stream("archivist"), At: a.Replicas[0],
 		Part: a.Part}
 	a.ActAs(c, "archivist", client.RootUser, client.RootUser, client.StaffUser)
 	b := &backupClient{Connection: c, compactionRNG: a.World.Stream("unfinished compactions"),
-		leaderless: map[*cluster.Seat]int64{}}
-	a.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
+		leaderless: map[*cluster.Replica]int64{}}
+	a.On.RoleChanged.Add(func(p *cluster.Process, s core.RaftState) {
 		if s.Leader == 0 {
-			b.leaderless[p.Seat] = a.Now()
+			b.leaderless[p.Replica] = a.Now()
 		}
 	})
 	return b
@@ -56,9 +57,9 @@ func (c *backupClient) scheduleNext() {
 	if c.followsPlan {
 		return
 	}
-	c.Run.Pause(c.Chance.Duration(200*time.Millisecond, 8*time.Second), func() {
+	c.Run.Pause(c.Rand.Duration(200*time.Millisecond, 8*time.Second), func() {
 		if !c.Run.Settling() {
-			c.Move()
+			c.SwitchEndpoint()
 			c.takeBackup()
 		}
 	})
@@ -67,7 +68,7 @@ func (c *backupClient) scheduleNext() {
 // backupDownload is a backup being received.
 type backupDownload struct {
 	*backupClient
-	member    *cluster.Seat
+	member    *cluster.Replica
 	file      []byte
 	lastChunk []byte // the checksum, once the backup is complete
 	began     int64
@@ -81,13 +82,13 @@ func (c *backupClient) takeBackup() {
 	download := &backupDownload{backupClient: c, member: c.At, began: c.Run.Now()}
 	if p := c.At.Process; p != nil && p.Member.Status().Leader != 0 {
 		for i := range c.Run.History {
-			if o := &c.Run.History[i]; o.Outcome == linearizability.Answered {
+			if o := &c.Run.History[i]; o.Outcome == linearizability.Succeeded {
 				download.acknowledged = max(download.acknowledged, o.Index)
 			}
 		}
 	}
 	r := &pb.SnapshotRequest{}
-	call := c.Prepare(c.Chance.Duration(time.Second, 20*time.Second), r, func(reply client.Reply) {
+	call := c.Prepare(c.Rand.Duration(time.Second, 20*time.Second), r, func(reply client.Reply) {
 		c.Run.Checks.Saving = nil
 		if client.Is[*pb.SnapshotResponse](reply.Value) {
 			download.restore()
@@ -96,13 +97,13 @@ func (c *backupClient) takeBackup() {
 	})
 	call.Hears = func(m proto.Message) {
 		download.file, download.lastChunk = append(download.file, download.lastChunk...), bytes.Clone(m.(*pb.SnapshotResponse).GetBlob())
-		if c.Chance.Permille(500) {
-			call.Link.StallFor(c.Chance.Duration(0, 400*time.Millisecond))
+		if c.Rand.Permille(500) {
+			call.Link.StallFor(c.Rand.Duration(0, 400*time.Millisecond))
 		}
 	}
 	c.Run.Checks.Saving = c.At
 	call.Planned(r)
-	call.SetOut()
+	call.Dispatch()
 }
 
 // restore restores a complete backup, and records its state for the final checks.
@@ -132,7 +133,7 @@ func (d *backupDownload) restore() {
 			d.member.Name, b.Index, d.acknowledged)
 	}
 	b.AuthEnabled, b.AuthRevision = v.Auth()
-	v.Leases(func(l statemachine.Lease) bool {
+	v.Leases(func(l logentry.Lease) bool {
 		b.Leases = append(b.Leases, l.ID)
 		return true
 	})

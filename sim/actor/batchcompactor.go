@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // batchCompactor ("guessers" in plans) is a group of clients whose requests reach one member in one
@@ -49,13 +49,13 @@ func (b *batchCompactor) scheduleNext() {
 // revision.
 func (b *batchCompactor) sendBatch() {
 	puts := 2 + b.rng.Intn(maxBatchPuts-1)
-	member := b.actors.Seats[b.rng.Intn(len(b.actors.Seats))]
+	member := b.actors.Replicas[b.rng.Intn(len(b.actors.Replicas))]
 	var calls []*client.Call
 	for _, c := range b.clients[:puts] {
 		c.At = member
 		put := c.Workload.Put()
 		call := c.Ask(put.Message, put.Group)
-		c.Travels(call, put.Message, put.Group)
+		c.ApplyPlan(call, put.Message, put.Group)
 		calls = append(calls, call)
 	}
 	last := b.clients[puts]
@@ -65,7 +65,7 @@ func (b *batchCompactor) sendBatch() {
 	b.pending = len(calls)
 	first := calls[0]
 	first.LostThere = false // all travel with the first; responses may still be lost
-	first.Travel(func() {
+	first.Deliver(func() {
 		if first.To.Process == nil {
 			return
 		}

@@ -19,7 +19,7 @@ type batchedPutPair struct {
 }
 
 func addBatchedPutPair(a *Actors) {
-	if len(a.Seats) < 2 || !a.World.Stream("twins").Permille(300) {
+	if len(a.Replicas) < 2 || !a.World.Stream("twins").Permille(300) {
 		return
 	}
 	pair := &batchedPutPair{impatient: a.Add(), patient: a.Add()}
@@ -29,7 +29,7 @@ func addBatchedPutPair(a *Actors) {
 
 func (p *batchedPutPair) scheduleNext() {
 	r := p.patient.Run
-	r.World.After(p.patient.Chance.Duration(0, 2*r.Setup.Think), world.Client, p.put)
+	r.World.After(p.patient.Rand.Duration(0, 2*r.Setup.Think), world.Client, p.put)
 }
 
 func (p *batchedPutPair) put() {
@@ -41,13 +41,13 @@ func (p *batchedPutPair) put() {
 		r.World.After(100*time.Millisecond, world.Client, p.put)
 		return
 	}
-	p.patient.Move()
+	p.patient.SwitchEndpoint()
 	p.impatient.At = p.patient.At
 	prepare := func(c *client.Client) *client.Call {
 		p.puts++
 		return c.Ask(&pb.PutRequest{Key: []byte("a/twins"), Value: fmt.Appendf(nil, "twins %d", p.puts)}, "a")
 	}
 	impatient, patient := prepare(p.impatient), prepare(p.patient)
-	r.World.After(patient.There+p.impatient.Chance.Duration(0, 20*time.Millisecond), world.Client, impatient.GiveUp)
-	patient.Travel(func() { impatient.Arrive(); patient.Arrive() }, func() { impatient.Refuse(); patient.Refuse() })
+	r.World.After(patient.There+p.impatient.Rand.Duration(0, 20*time.Millisecond), world.Client, impatient.Cancel)
+	patient.Deliver(func() { impatient.Arrive(); patient.Arrive() }, func() { impatient.Refuse(); patient.Refuse() })
 }

@@ -9,10 +9,10 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // bulkRenewer ("crowd" in plans) holds many leases and renews them all at once, like the clients of
@@ -23,7 +23,7 @@ type bulkRenewer struct {
 	held   []*leases.Record
 }
 
-// maybeAddBulkRenewer adds one to some runs. JoinCalm adds a second to the same runs.
+// maybeAddBulkRenewer adds one to some runs. JoinFaultFree adds a second to the same runs.
 func maybeAddBulkRenewer(a *Actors) {
 	if a.Plan.Has("crowd") && prng.New(a.Setup.Seed, "crowds").Permille(250) {
 		addBulkRenewer(a)
@@ -33,9 +33,9 @@ func maybeAddBulkRenewer(a *Actors) {
 func addBulkRenewer(a *Actors) {
 	i := a.bulkRenewers
 	renewer := &bulkRenewer{Session: a.AddSession("crowd "+strconv.Itoa(i), client.SessionIDs+700+i)}
-	renewer.target = 10 + renewer.Chance.Intn(10)
+	renewer.target = 10 + renewer.Rand.Intn(10)
 	a.bulkRenewers++
-	a.Pause(renewer.Chance.Duration(0, 5*time.Second), renewer.grantLeases)
+	a.Pause(renewer.Rand.Duration(0, 5*time.Second), renewer.grantLeases)
 }
 
 // grantLeases grants leases one by one, up to the target.
@@ -47,22 +47,22 @@ func (r *bulkRenewer) grantLeases() {
 		r.scheduleNext()
 		return
 	}
-	r.Grant(&pb.LeaseGrantRequest{TTL: r.Chance.Between(10, 60)}, func(ok bool) {
+	r.Grant(&pb.LeaseGrantRequest{TTL: r.Rand.Between(10, 60)}, func(ok bool) {
 		r.Abandon()
 		if !ok {
-			r.Client.Move()
+			r.Client.SwitchEndpoint()
 			r.scheduleNext() // the held leases need renewal
 			return
 		}
 		r.held = append(r.held, r.Lease)
-		r.Run.World.After(r.Chance.Duration(0, 50*time.Millisecond), world.Client, r.grantLeases)
+		r.Run.World.After(r.Rand.Duration(0, 50*time.Millisecond), world.Client, r.grantLeases)
 	})
 }
 
 // scheduleNext waits briefly, or long enough for a lease checkpoint.
 func (r *bulkRenewer) scheduleNext() {
-	wait := r.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
-	if r.Calls.Chance.Permille(300) {
+	wait := r.Calls.Rand.Duration(300*time.Millisecond, 3*time.Second)
+	if r.Calls.Rand.Permille(300) {
 		wait += 5 * time.Second
 	}
 	r.Run.World.After(wait, world.Client, func() {
@@ -82,10 +82,10 @@ func (r *bulkRenewer) renewAll() {
 	responses, renewalIndex := make([]*pb.LeaseKeepAliveResponse, len(held)), make([]int, len(held))
 	for i, rec := range held {
 		renewalIndex[i] = len(rec.Renewals)
-		rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{Asked: requestedAt, Until: requestedAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
+		rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{SentAt: requestedAt, Until: requestedAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
 	}
-	r.Calls.NewCall(r.Calls.Chance.Duration(500*time.Millisecond, 4*time.Second), func(rpc *client.Call) {
-		cred := r.Calls.Shown() // once for the stream
+	r.Calls.NewCall(r.Calls.Rand.Duration(500*time.Millisecond, 4*time.Second), func(rpc *client.Call) {
+		cred := r.Calls.Token() // once for the stream
 		k := client.NewKeepAlive(rpc.Open(client.KeepAlivePath, call.Caller{Token: cred.Token}), func(error) { rpc.Answer(responses) })
 		requests := make([]proto.Message, len(held))
 		for i, rec := range held {
@@ -105,13 +105,13 @@ func (r *bulkRenewer) renewAll() {
 				responses[i] = nil
 			}
 			r.Renewed(rec, act, reply, responses[i])
-			if act.Outcome != linearizability.Refused {
+			if act.Outcome != linearizability.Rejected {
 				r.held = append(r.held, rec)
 			}
 		}
 		if !reply.Got {
-			r.Calls.Move()
+			r.Calls.SwitchEndpoint()
 		}
 		r.grantLeases()
-	}).SetOut()
+	}).Dispatch()
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -22,10 +22,10 @@ func addCandidates(a *Actors) {
 	if a.Setup.Candidates == 0 {
 		return
 	}
-	conn := &client.Connection{Run: a.Clients, ID: client.CandidateIDs + 100, Chance: a.World.Stream("asker"), At: a.Seats[0]}
+	conn := &client.Connection{Run: a.Clients, ID: client.CandidateIDs + 100, Rand: a.World.Stream("asker"), At: a.Replicas[0]}
 	a.ActAs(conn, "asker", append([]string{client.StaffUser, client.RootUser}, client.Guests...)...)
 	pollLeader(a, conn)
-	o := &electionObserver{Connection: client.Connection{Run: a.Clients, ID: client.ObserverIDs, Chance: a.World.Stream("onlooker"), At: a.Seats[len(a.Seats)-1]}}
+	o := &electionObserver{Connection: client.Connection{Run: a.Clients, ID: client.ObserverIDs, Rand: a.World.Stream("onlooker"), At: a.Replicas[len(a.Replicas)-1]}}
 	a.ActAs(&o.Connection, "onlooker", client.StaffUser, client.RootUser)
 	a.Unsettled = append(a.Unsettled, o.describePending)
 	o.scheduleConnect()
@@ -44,13 +44,13 @@ type candidate struct {
 func (c *candidate) shouldStop() bool { return c.Run.Ended() || c.Run.HistoryFull() }
 
 func (c *candidate) start() {
-	c.Run.Pause(c.Chance.Duration(0, 3*time.Second), func() {
+	c.Run.Pause(c.Rand.Duration(0, 3*time.Second), func() {
 		if c.shouldStop() {
 			return
 		}
 		c.Open(func(ok bool) {
 			if !ok {
-				c.Client.Move()
+				c.Client.SwitchEndpoint()
 				c.start()
 				return
 			}
@@ -65,27 +65,27 @@ func (c *candidate) nextValue() []byte {
 }
 
 func (c *candidate) campaign() {
-	rec := c.QueueUp(client.ElectionName)
+	rec := c.Enqueue(client.ElectionName)
 	value := c.nextValue()
-	if c.Chance.Permille(300) {
-		c.Calls.Move()
+	if c.Rand.Permille(300) {
+		c.Calls.SwitchEndpoint()
 	}
-	c.AwaitElection(rec, value, c.Chance.Duration(time.Second, 25*time.Second), func(leader *v3electionpb.LeaderKey) {
+	c.AwaitElection(rec, value, c.Rand.Duration(time.Second, 25*time.Second), func(leader *v3electionpb.LeaderKey) {
 		if leader == nil {
 			c.endSession(nil, rec)
 			return
 		}
-		c.lead(leader, rec, c.Chance.Intn(4))
+		c.lead(leader, rec, c.Rand.Intn(4))
 	})
 }
 
 // lead proclaims values, and then ends the leadership.
 func (c *candidate) lead(key *v3electionpb.LeaderKey, rec *locks.Record, remaining int) {
 	r := c.Run
-	wait := c.Chance.Duration(0, time.Second)
-	if c.Chance.Permille(200) {
-		wait = c.Chance.Duration(0, 15*time.Second)
-		if c.Chance.Permille(300) {
+	wait := c.Rand.Duration(0, time.Second)
+	if c.Rand.Permille(200) {
+		wait = c.Rand.Duration(0, 15*time.Second)
+		if c.Rand.Permille(300) {
 			c.Abandon()
 		}
 	}
@@ -108,8 +108,8 @@ func (c *candidate) lead(key *v3electionpb.LeaderKey, rec *locks.Record, remaini
 // endSession resigns with key, or abandons or revokes the lease, and starts over.
 func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 	r := c.Run
-	if key == nil || c.Chance.Permille(300) {
-		if c.Chance.Permille(500) || c.Gone || c.shouldStop() {
+	if key == nil || c.Rand.Permille(300) {
+		if c.Rand.Permille(500) || c.Gone || c.shouldStop() {
 			c.Abandon()
 			c.start()
 			return
@@ -126,22 +126,22 @@ func (c *candidate) endSession(key *v3electionpb.LeaderKey, rec *locks.Record) {
 
 // pollLeader calls Election.Leader at random intervals.
 func pollLeader(a *Actors, c *client.Connection) {
-	a.Pause(c.Chance.Duration(0, 4*time.Second), func() {
+	a.Pause(c.Rand.Duration(0, 4*time.Second), func() {
 		if a.Ended() {
 			return
 		}
-		c.Move()
+		c.SwitchEndpoint()
 		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.ID, Name: client.ElectionName, Call: a.Stamp(), Return: linearizability.Never}
 		a.Elections = append(a.Elections, rec)
 		q := &v3electionpb.LeaderRequest{Name: rec.Name}
 		c.Invoke(4*time.Second, q, func(reply client.Reply) {
-			a.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, linearizability.Clock(rec.Call), client.OutcomeText(reply))
+			a.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, linearizability.FormatTime(rec.Call), client.OutcomeText(reply))
 			switch v := reply.Value.(type) {
 			case *v3electionpb.LeaderResponse:
-				rec.Outcome, rec.KV, rec.Return = linearizability.Answered, v.GetKv(), a.Stamp()
+				rec.Outcome, rec.KV, rec.Return = linearizability.Succeeded, v.GetKv(), a.Stamp()
 			case error:
-				if client.Says(v, "election: no leader") {
-					rec.Outcome, rec.Return = linearizability.Refused, a.Stamp()
+				if client.HasMessage(v, "election: no leader") {
+					rec.Outcome, rec.Return = linearizability.Rejected, a.Stamp()
 				}
 			}
 			pollLeader(a, c)

@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 const defragmenterID = client.ObserverIDs + 600
@@ -30,11 +30,11 @@ func newDefragmenter(a *Actors) *defragmenter {
 }
 
 func (d *defragmenter) scheduleNext() {
-	d.Run.Pause(d.Chance.Duration(500*time.Millisecond, 8*time.Second), func() {
+	d.Run.Pause(d.Rand.Duration(500*time.Millisecond, 8*time.Second), func() {
 		if d.Run.Ended() {
 			return
 		}
-		d.Move()
+		d.SwitchEndpoint()
 		if d.actors.shouldRepeat() {
 			d.defragment(func() { d.defragment(d.scheduleNext) })
 		} else {
@@ -46,7 +46,7 @@ func (d *defragmenter) scheduleNext() {
 func (d *defragmenter) defragment(done func()) {
 	d.Connection.Invoke(3*time.Second, &pb.DefragmentRequest{}, func(reply client.Reply) {
 		if reply.Got {
-			d.Run.Counts.Tidied++
+			d.Run.Counts.Defragmented++
 		}
 		done()
 	})

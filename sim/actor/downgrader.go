@@ -13,7 +13,7 @@ import (
 
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 const downgraderID = client.ObserverIDs + 500
@@ -39,14 +39,14 @@ func newDowngrader(a *Actors) *downgrader {
 }
 
 func (d *downgrader) scheduleNext() {
-	d.Run.Pause(d.Chance.Duration(200*time.Millisecond, 4*time.Second), func() {
+	d.Run.Pause(d.Rand.Duration(200*time.Millisecond, 4*time.Second), func() {
 		if d.Run.Settling() && !d.enabled && !d.uncertain {
 			if !d.Run.Healed {
 				d.scheduleNext()
 			}
 			return
 		}
-		d.Move()
+		d.SwitchEndpoint()
 		d.send(d.nextRequest(), d.scheduleNext)
 	})
 }
@@ -56,7 +56,7 @@ func (d *downgrader) nextRequest() *pb.DowngradeRequest {
 		return &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
 	}
 	versions := []string{"3.6", "3.6.0", "3.7", "older"}
-	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_DowngradeAction(d.Chance.Intn(3)), Version: versions[d.Chance.Weighted([]int{5, 5, 1, 1})]}
+	return &pb.DowngradeRequest{Action: pb.DowngradeRequest_DowngradeAction(d.Rand.Intn(3)), Version: versions[d.Rand.Weighted([]int{5, 5, 1, 1})]}
 }
 
 func (d *downgrader) send(r *pb.DowngradeRequest, done func()) {
@@ -98,7 +98,9 @@ func (d *downgrader) checkReply(r *pb.DowngradeRequest, reply client.Reply) {
 
 // hasPendingProposals reports whether any member may have a proposal in flight.
 func hasPendingProposals(c *cluster.Cluster) bool {
-	return slices.ContainsFunc(c.Present(), func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Member.Status().PendingProposals > 0 })
+	return slices.ContainsFunc(c.Present(), func(s *cluster.Replica) bool {
+		return s.Process == nil || s.Process.Member.Status().PendingProposals > 0
+	})
 }
 
 // expectedError returns the error that a request must get, or nil.

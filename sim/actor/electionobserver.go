@@ -9,9 +9,9 @@ import (
 
 	"github.com/detcd/detcd/linearizability/access"
 	"github.com/detcd/detcd/linearizability/locks"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -25,12 +25,12 @@ type electionObserver struct {
 }
 
 func (o *electionObserver) scheduleConnect() {
-	o.Run.World.After(o.Chance.Duration(0, 500*time.Millisecond), world.Client, func() {
-		if o.Chance.Permille(500) || o.At.Absent {
-			o.Move()
+	o.Run.World.After(o.Rand.Duration(0, 500*time.Millisecond), world.Client, func() {
+		if o.Rand.Permille(500) || o.At.Absent {
+			o.SwitchEndpoint()
 		}
 		if o.At.Absent { // all known endpoints (Setup.Asked) may be absent
-			o.At = o.Run.Seats[o.Chance.Intn(len(o.Run.Seats))]
+			o.At = o.Run.Replicas[o.Rand.Intn(len(o.Run.Replicas))]
 		}
 		if o.At.Process == nil || o.At.Host.Paused() || !client.Serves(o.At) {
 			o.scheduleConnect()
@@ -47,14 +47,14 @@ func (o *electionObserver) connect() {
 	o.stream, o.record, o.openedAt = s, rec, r.World.Now()
 	r.Story.SayOf(story.OfClients, "observer %d connects to %s", o.ID, s.To.Name)
 	q := &v3electionpb.LeaderRequest{Name: rec.Name}
-	if r.Setup.Posts.Lines > 0 {
+	if r.Setup.HTTP2Calls.Lines > 0 {
 		s.AsBytes(serve.Observe.Path, o.Who.Show())
 	}
 	s.Open = func() *client.Link {
 		auth := o.Enter(s.Res, q)
 		if auth.Call != nil {
 			o.accessCall = auth.Call
-			auth.Call.Stands = true
+			auth.Call.StillOpen = true
 		}
 		l := o.Link(s.Res, serve.Observe.Path, auth.Who)
 		l.Quit = func() { o.handleStreamEnd(s, nil) }
@@ -87,17 +87,17 @@ func (o *electionObserver) handleStreamEnd(s *client.Stream, err error) {
 func (o *electionObserver) handleResponse(resp *v3electionpb.LeaderResponse) {
 	r, kv := o.Run, resp.GetKv()
 	r.World.Note(world.Judged, uint64(o.stream.To.Peer.ID), uint64(o.ID), client.Answer{Response: resp}.Hash())
-	o.record.Told = append(o.record.Told, locks.LeaderTold{Stamp: r.Stamp(), KV: kv})
-	r.Counts.Told++
+	o.record.Responses = append(o.record.Responses, locks.ObserveResponse{Stamp: r.Stamp(), KV: kv})
+	r.Counts.WatchEvents++
 	r.Story.SayOf(story.OfClients, "observer %d receives from %s: %v", o.ID, o.stream.To.Name, story.Text{Message: kv})
 }
 
 // monitor polls the stream, and reconnects when it breaks, or at random.
 func (o *electionObserver) monitor(s *client.Stream) {
-	s.Look(func() {
+	s.Poll(func() {
 		switch {
 		case o.stream != s:
-		case !s.Stands(), client.Deserted(s.To), !o.Run.Healed && o.Chance.Permille(10):
+		case !s.IsLive(), client.ClientsAvoid(s.To), !o.Run.Healed && o.Rand.Permille(10):
 			o.reconnect()
 		default:
 			o.monitor(s)
@@ -110,7 +110,7 @@ func (o *electionObserver) reconnect() {
 	o.record.Live = false
 	o.stream = nil
 	if o.accessCall != nil {
-		o.accessCall.Stands = false
+		o.accessCall.StillOpen = false
 		o.accessCall = nil
 	}
 	o.scheduleConnect()

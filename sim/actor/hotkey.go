@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // hotKeyPair ("rivals" in plans) is two clients of one hot key. The writer puts it continuously.
@@ -37,7 +37,7 @@ func addHotKeyPair(a *Actors) {
 
 func (p *hotKeyPair) scheduleNext() {
 	r := p.reader.Run
-	r.Pause(p.reader.Chance.Duration(time.Second, 15*time.Second), func() {
+	r.Pause(p.reader.Rand.Duration(time.Second, 15*time.Second), func() {
 		switch {
 		case r.Ended():
 		case r.HistoryFull() || r.Quiet:
@@ -73,7 +73,7 @@ func (p *hotKeyPair) nextValue() []byte {
 // nextRequest returns a transaction that compares the hot key or a range around it, or keeps its
 // value.
 func (p *hotKeyPair) nextRequest() *pb.TxnRequest {
-	rng := p.reader.Chance
+	rng := p.reader.Rand
 	put := func(r *pb.PutRequest) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 	}

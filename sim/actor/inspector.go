@@ -9,8 +9,8 @@ import (
 
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // inspector ("inquirers" in plans) makes detcd's own calls: du, find, blame, top and report. It
@@ -37,17 +37,17 @@ func addInspectors(a *Actors) {
 }
 
 func (i *inspector) scheduleNext() {
-	i.Run.World.After(i.Chance.Duration(0, i.Run.Setup.Trouble/75), world.Client, func() {
+	i.Run.World.After(i.Rand.Duration(0, i.Run.Setup.FaultPhase/75), world.Client, func() {
 		switch r := i.Run; {
 		case r.Healed || r.HistoryFull():
 		case r.Quiet || r.Now() < r.QuietUntil:
 			i.scheduleNext()
-		case i.Chance.Permille(80):
-			i.Send(&pb.PutRequest{Key: []byte(oneOf(i.Chance, inspectedKeys...)),
+		case i.Rand.Permille(80):
+			i.Send(&pb.PutRequest{Key: []byte(oneOf(i.Rand, inspectedKeys...)),
 				Value: fmt.Appendf(nil, "at %d", r.Now())}, "z")
 		default:
-			if i.Chance.Permille(150) {
-				i.Move()
+			if i.Rand.Permille(150) {
+				i.SwitchEndpoint()
 			}
 			i.Send(i.nextRequest(), "")
 		}
@@ -55,7 +55,7 @@ func (i *inspector) scheduleNext() {
 }
 
 func (i *inspector) nextRequest() proto.Message {
-	c := i.Chance
+	c := i.Rand
 	limit := func() int32 { return int32(c.Weighted([]int{1, 20, 10, 10, 5})) - 1 }
 	switch c.Weighted([]int{10, 10, 10, 2, 1}) {
 	case 0:
@@ -83,9 +83,9 @@ func (i *inspector) nextRequest() proto.Message {
 
 // drawKey draws a key that some client writes.
 func (i *inspector) drawKey() []byte {
-	if i.Chance.Permille(300) {
-		return []byte(oneOf(i.Chance, oneOf(i.Chance, inspectedKeys...),
-			oneOf(i.Chance, sharedLeaseKeys...)))
+	if i.Rand.Permille(300) {
+		return []byte(oneOf(i.Rand, oneOf(i.Rand, inspectedKeys...),
+			oneOf(i.Rand, sharedLeaseKeys...)))
 	}
 	return i.Workload.Put().Message.(*pb.PutRequest).GetKey()
 }
@@ -93,13 +93,13 @@ func (i *inspector) drawKey() []byte {
 // drawPrefix draws a key prefix, which is often empty and sometimes ends in 0xff.
 func (i *inspector) drawPrefix() []byte {
 	key := i.drawKey()
-	return oneOf(i.Chance, nil, nil, key[:i.Chance.Intn(len(key)+1)], key[:min(len(key), 2)],
+	return oneOf(i.Rand, nil, nil, key[:i.Rand.Intn(len(key)+1)], key[:min(len(key), 2)],
 		[]byte("z/\xff"))
 }
 
 // drawPattern draws a key, and truncates it, changes its case, or inserts wildcards.
 func (i *inspector) drawPattern() string {
-	c, text := i.Chance, []rune(string(i.drawKey()))
+	c, text := i.Rand, []rune(string(i.drawKey()))
 	if c.Permille(500) {
 		return oneOf(c, strings.ToUpper,
 			strings.ToLower)(strings.ToValidUTF8(string(i.drawPrefix()), ""))

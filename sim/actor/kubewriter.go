@@ -46,7 +46,7 @@ func (k *kubeWriter) scheduleNext() {
 		k.burstLeft--
 		maxDelay = 60 * time.Millisecond
 	}
-	k.Run.World.After(k.Chance.Duration(maxDelay/20, maxDelay), world.Client, func() {
+	k.Run.World.After(k.Rand.Duration(maxDelay/20, maxDelay), world.Client, func() {
 		switch r := k.Run; {
 		case r.Ended():
 		case r.HistoryFull() || r.Quiet:
@@ -60,19 +60,19 @@ func (k *kubeWriter) scheduleNext() {
 // act compacts, or creates, updates or deletes the object.
 func (k *kubeWriter) act() {
 	switch {
-	case k.Chance.Permille(50):
+	case k.Rand.Permille(50):
 		k.compact()
 	case k.revision == 0:
-		k.size = 100 + k.Chance.Intn(500)
+		k.size = 100 + k.Rand.Intn(500)
 		put := k.putOp()
-		if k.Chance.Permille(300) {
+		if k.Rand.Permille(300) {
 			put = &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: []*pb.RequestOp{put}}}}
 		}
 		k.write(put, func(bool) { k.scheduleNext() })
-	case k.Chance.Permille(800):
+	case k.Rand.Permille(800):
 		k.write(k.putOp(), func(bool) { k.scheduleNext() })
 	default:
-		k.size += 30 + k.Chance.Intn(70)
+		k.size += 30 + k.Rand.Intn(70)
 		k.write(k.putOp(), func(ok bool) {
 			if !ok {
 				k.scheduleNext()
@@ -106,8 +106,8 @@ func (k *kubeWriter) write(op *pb.RequestOp, done func(ok bool)) {
 	opIndex := 0
 	k.Done = func(ok bool) {
 		if !ok {
-			if k.Chance.Permille(500) {
-				k.Move()
+			if k.Rand.Permille(500) {
+				k.SwitchEndpoint()
 			}
 			done(false)
 			return

@@ -49,7 +49,7 @@ func addLeaseCoOwners(a *Actors) {
 }
 
 func (o *leaseCoOwner) start() {
-	o.Run.Pause(o.Calls.Chance.Duration(0, 3*time.Second), func() {
+	o.Run.Pause(o.Calls.Rand.Duration(0, 3*time.Second), func() {
 		if !o.Run.Ended() && !o.Run.HistoryFull() {
 			o.act()
 		}
@@ -57,9 +57,9 @@ func (o *leaseCoOwner) start() {
 }
 
 func (o *leaseCoOwner) act() {
-	c := o.Calls.Chance
+	c := o.Calls.Rand
 	if c.Permille(200) {
-		o.Calls.Move()
+		o.Calls.SwitchEndpoint()
 		o.Client.At = o.Calls.At
 	}
 	id := c.Between(firstSharedLease, lastSharedLease)
@@ -74,9 +74,9 @@ func (o *leaseCoOwner) act() {
 		o.put(id)
 		return
 	case 2:
-		o.RenewOnce(o.recordFor(id), func(*leases.Answer) {})
+		o.RenewOnce(o.recordFor(id), func(*leases.TTLCall) {})
 	case 3:
-		o.LookAt(o.recordFor(id), c.Permille(800))
+		o.TimeToLiveOf(o.recordFor(id), c.Permille(800))
 	case 4:
 		o.Lease = o.recordFor(id)
 		o.Revoke(o.start)
@@ -89,7 +89,7 @@ func (o *leaseCoOwner) act() {
 
 // put attaches a key to a lease, or detaches it.
 func (o *leaseCoOwner) put(lease int64) {
-	c := o.Calls.Chance
+	c := o.Calls.Rand
 	o.valueCount++
 	put := &pb.PutRequest{Key: []byte(sharedLeaseKeys[c.Intn(len(sharedLeaseKeys))]), Lease: lease,
 		Value: fmt.Appendf(nil, "coowner %d.%d", o.Client.ID, o.valueCount), PrevKv: c.Permille(150)}

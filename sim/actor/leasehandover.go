@@ -25,13 +25,13 @@ func addLeaseHandovers(a *Actors) {
 	newSession := func(i int) *client.Session { return a.AddSession(fmt.Sprintf("heir %d", i), client.SessionIDs+210+i) }
 	for i := range 3 {
 		h := &leaseHandover{newSession(2 * i), newSession(2*i + 1), 78 + int64(i)}
-		a.World.After(h.next.Chance.Duration(0, time.Second), world.Client, func() { h.handOver(false) })
+		a.World.After(h.next.Rand.Duration(0, time.Second), world.Client, func() { h.handOver(false) })
 	}
 }
 
 // handOver makes next request the id. If held, holder revokes it concurrently.
 func (h *leaseHandover) handOver(held bool) {
-	r, rng := h.next.Run, h.next.Chance
+	r, rng := h.next.Run, h.next.Rand
 	if r.Ended() || r.HistoryFull() {
 		return
 	}
@@ -50,7 +50,7 @@ func (h *leaseHandover) handOver(held bool) {
 			h.next.Client.At = h.holder.Client.At // so both requests take the same route
 			wait = time.Duration(max(0, due-r.Now()))
 		} else {
-			h.next.Client.Move()
+			h.next.Client.SwitchEndpoint()
 		}
 		r.World.After(wait, world.Client, func() { h.handOver(granted) })
 	}

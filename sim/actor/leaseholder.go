@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // leaseGroup is the group of the keys that lease holders attach.
@@ -37,45 +37,45 @@ type leaseHolder struct {
 }
 
 func (h *leaseHolder) start() {
-	h.Run.Pause(h.Chance.Duration(0, 4*time.Second), func() {
+	h.Run.Pause(h.Rand.Duration(0, 4*time.Second), func() {
 		if h.Run.Ended() || h.Run.HistoryFull() {
 			return
 		}
-		if h.Chance.Permille(300) {
-			h.Client.Move()
+		if h.Rand.Permille(300) {
+			h.Client.SwitchEndpoint()
 		}
 		h.Open(func(ok bool) {
 			if !ok {
-				h.Client.Move()
+				h.Client.SwitchEndpoint()
 				h.start()
 				return
 			}
-			if h.Run.Setup.LongLeases && h.Chance.Permille(600) {
+			if h.Run.Setup.LongLeases && h.Rand.Permille(600) {
 				h.Abandon() // an unanswered renewal leaves the expiry time uncertain for long
 			}
-			h.attachKeys(h.Chance.Intn(4))
+			h.attachKeys(h.Rand.Intn(4))
 		})
 	})
 }
 
 // attachKeys puts the remaining keys, and then abandons or revokes the lease.
 func (h *leaseHolder) attachKeys(remaining int) {
-	h.Run.World.After(h.Chance.Duration(0, 2*time.Second), world.Client, func() {
+	h.Run.World.After(h.Rand.Duration(0, 2*time.Second), world.Client, func() {
 		switch {
 		case remaining > 0 && !h.Gone && !h.Run.Ended():
 			h.valueCount++
-			if h.Chance.Permille(300) {
-				h.Look()
+			if h.Rand.Permille(300) {
+				h.TimeToLive()
 			}
-			key := fmt.Appendf(nil, "%s/%d", leaseGroup, h.Chance.Intn(4))
-			put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "holder %d.%d", h.Client.ID, h.valueCount), Lease: h.Lease.ID, PrevKv: h.Chance.Permille(300)}
-			if h.Chance.Permille(150) {
+			key := fmt.Appendf(nil, "%s/%d", leaseGroup, h.Rand.Intn(4))
+			put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "holder %d.%d", h.Client.ID, h.valueCount), Lease: h.Lease.ID, PrevKv: h.Rand.Permille(300)}
+			if h.Rand.Permille(150) {
 				put.Lease = 0 // detach the key
 			}
 			h.Ask(leaseGroup, put, func(int, bool) { h.attachKeys(remaining - 1) })
-		case h.Gone || h.Run.Ended() || h.Chance.Permille(600):
+		case h.Gone || h.Run.Ended() || h.Rand.Permille(600):
 			// Keep the lease for a while, and then let it expire.
-			h.Run.Pause(h.Chance.Duration(0, 20*time.Second), func() {
+			h.Run.Pause(h.Rand.Duration(0, 20*time.Second), func() {
 				h.Abandon()
 				h.start()
 			})

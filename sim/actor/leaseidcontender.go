@@ -22,22 +22,22 @@ func addLeaseIDContenders(a *Actors) {
 type leaseIDContender struct{ *client.Session }
 
 func (c *leaseIDContender) start(maxDelay time.Duration) {
-	c.Run.World.After(c.Chance.Duration(0, maxDelay), world.Client, func() {
+	c.Run.World.After(c.Rand.Duration(0, maxDelay), world.Client, func() {
 		if c.Run.Ended() || c.Run.HistoryFull() {
 			return
 		}
 		requestedAt := c.Run.Now()
 		c.Open(func(ok bool) {
 			if !ok {
-				if c.Chance.Permille(100) {
-					c.Client.Move()
+				if c.Rand.Permille(100) {
+					c.Client.SwitchEndpoint()
 				}
 				c.start(800 * time.Millisecond)
 				return
 			}
 			c.Abandon()
 			untilExpiry := requestedAt + c.Lease.TTL*int64(time.Second) - c.Run.Now()
-			wait := max(0, untilExpiry-int64(c.Chance.Duration(0, 300*time.Millisecond)))
+			wait := max(0, untilExpiry-int64(c.Rand.Duration(0, 300*time.Millisecond)))
 			c.Run.World.After(time.Duration(wait), world.Client, func() {
 				c.Revoke(func() { c.start(300 * time.Millisecond) })
 			})

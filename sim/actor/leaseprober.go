@@ -7,8 +7,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // leaseProber ("strangers" in plans) lists, queries and renews arbitrary leases, several at a time.
@@ -36,7 +36,7 @@ func addLeaseProber(a *Actors, i int) {
 }
 
 func (p *leaseProber) start() {
-	p.Run.Pause(p.Calls.Chance.Duration(0, 3*time.Second), func() {
+	p.Run.Pause(p.Calls.Rand.Duration(0, 3*time.Second), func() {
 		if p.Run.Ended() || p.Run.HistoryFull() {
 			return
 		}
@@ -45,9 +45,9 @@ func (p *leaseProber) start() {
 }
 
 func (p *leaseProber) act() {
-	c := p.Calls.Chance
+	c := p.Calls.Rand
 	if c.Permille(300) {
-		p.Calls.Move()
+		p.Calls.SwitchEndpoint()
 		p.Client.At = p.Calls.At
 	}
 	known := p.Run.LeaseIDs()
@@ -55,11 +55,11 @@ func (p *leaseProber) act() {
 	case 0:
 		p.List()
 	case 1:
-		p.LookAt(p.recordFor(p.workload.Lease(known)), c.Permille(700))
+		p.TimeToLiveOf(p.recordFor(p.workload.Lease(known)), c.Permille(700))
 	case 2:
 		rec := p.recordFor(p.workload.Lease(known))
 		for range 1 + c.Intn(3) { // the renewals may be reordered
-			p.RenewOnce(rec, func(*leases.Answer) {})
+			p.RenewOnce(rec, func(*leases.TTLCall) {})
 		}
 	case 3:
 		p.Grant(p.workload.LeaseGrant(known), func(ok bool) {
@@ -86,7 +86,7 @@ func (p *leaseProber) act() {
 func (p *leaseProber) recordFor(id int64) *leases.Record {
 	rec := p.records[id]
 	if rec == nil {
-		rec = &leases.Record{Client: p.Client.ID, ID: id, Grant: leases.Act{Outcome: linearizability.Refused}}
+		rec = &leases.Record{Client: p.Client.ID, ID: id, Grant: leases.TimedCall{Outcome: linearizability.Rejected}}
 		p.records[id] = rec
 		p.Run.Leases = append(p.Run.Leases, rec)
 	}

@@ -33,13 +33,13 @@ type locker struct {
 }
 
 func (l *locker) start() {
-	l.Run.Pause(l.Chance.Duration(0, 3*time.Second), func() {
+	l.Run.Pause(l.Rand.Duration(0, 3*time.Second), func() {
 		if l.shouldStop() {
 			return
 		}
 		l.Open(func(ok bool) {
 			if !ok {
-				l.Client.Move()
+				l.Client.SwitchEndpoint()
 				l.start()
 				return
 			}
@@ -53,28 +53,28 @@ func (l *locker) shouldStop() bool { return l.Run.Ended() || l.Run.HistoryFull()
 // lock acquires the lock. On failure the locker starts over with a new lease, unlike
 // sharedLeaseClient.
 func (l *locker) lock() {
-	rec := l.QueueUp(client.LockName)
-	if l.Chance.Permille(300) {
-		l.Calls.Move()
+	rec := l.Enqueue(client.LockName)
+	if l.Rand.Permille(300) {
+		l.Calls.SwitchEndpoint()
 	}
 	l.waiting = true
-	l.AwaitLock(rec, l.Chance.Duration(time.Second, 25*time.Second), func() {
+	l.AwaitLock(rec, l.Rand.Duration(time.Second, 25*time.Second), func() {
 		l.waiting = false
-		if rec.Outcome != linearizability.Answered {
+		if rec.Outcome != linearizability.Succeeded {
 			l.endSession()
 			return
 		}
-		l.hold(rec, l.Chance.Intn(3))
+		l.hold(rec, l.Rand.Intn(3))
 	})
 }
 
 // hold writes under the lock, and then releases it.
 func (l *locker) hold(rec *locks.Record, writes int) {
 	r := l.Run
-	wait := l.Chance.Duration(0, 500*time.Millisecond)
-	if l.Chance.Permille(200) {
-		wait = l.Chance.Duration(0, 15*time.Second) // perhaps longer than it keeps the lease alive
-		if l.Chance.Permille(300) {
+	wait := l.Rand.Duration(0, 500*time.Millisecond)
+	if l.Rand.Permille(200) {
+		wait = l.Rand.Duration(0, 15*time.Second) // perhaps longer than it keeps the lease alive
+		if l.Rand.Permille(300) {
 			l.Abandon()
 		}
 	}
@@ -91,14 +91,14 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 			})
 			return
 		}
-		if l.Chance.Permille(250) {
+		if l.Rand.Permille(250) {
 			l.endSession() // no unlock: the end of the lease releases it
 			return
 		}
 		rec.Until = r.Now()
 		l.actors.waiterRevoker.beforeUnlock(l)
 		l.Unlock(rec.Key, func(answered bool) {
-			if answered && !l.Gone && !l.shouldStop() && l.Chance.Permille(600) {
+			if answered && !l.Gone && !l.shouldStop() && l.Rand.Permille(600) {
 				l.lock()
 				return
 			}
@@ -118,7 +118,7 @@ func (l *locker) fencedWrite(key []byte) *pb.TxnRequest {
 
 // endSession abandons or revokes the lease, and starts over.
 func (l *locker) endSession() {
-	if l.Chance.Permille(500) || l.Gone || l.shouldStop() {
+	if l.Rand.Permille(500) || l.Gone || l.shouldStop() {
 		l.Abandon()
 		l.start()
 		return

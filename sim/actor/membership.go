@@ -11,13 +11,14 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/sim/world/prng"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // membershipOperator ("steward" in plans) adds, promotes, updates and removes voters and learners
@@ -36,8 +37,8 @@ type membershipOperator struct {
 }
 
 const (
-	// StewardID is the membership operator's client id.
-	StewardID = 9000
+	// MembershipOperatorID is the membership operator's client id.
+	MembershipOperatorID = 9000
 	// maxMembers limits the cluster's growth.
 	maxMembers = 6
 	// movedURLPrefix starts the URLs of MemberUpdate requests. Each URL is for one member only.
@@ -45,20 +46,22 @@ const (
 )
 
 func newMembershipOperator(a *Actors) *membershipOperator {
-	mo := &membershipOperator{Connection: client.Connection{Run: a.Clients, ID: StewardID, Chance: a.World.Stream("steward")}, actors: a,
+	mo := &membershipOperator{Connection: client.Connection{Run: a.Clients, ID: MembershipOperatorID, Rand: a.World.Stream("steward")}, actors: a,
 		urlRNG: a.World.Stream("old places")}
-	mo.secondConn = client.Connection{Run: a.Clients, ID: StewardID + 2, Chance: a.World.Stream("another steward")}
+	mo.secondConn = client.Connection{Run: a.Clients, ID: MembershipOperatorID + 2, Rand: a.World.Stream("another steward")}
 	mo.Part, mo.secondConn.Part = a.Part, a.Part
 	a.ActAs(&mo.Connection, "steward", client.RootUser, client.RootUser, client.StaffUser)
 	a.ActAs(&mo.secondConn, "another steward", client.RootUser, client.RootUser, client.StaffUser)
 	return mo
 }
 
-func (mo *membershipOperator) scheduleNext() { mo.scheduleWithin(2 * mo.Run.Setup.Turnover) }
+func (mo *membershipOperator) scheduleNext() {
+	mo.scheduleWithin(2 * mo.Run.Setup.MembershipChangeInterval)
+}
 
 // retrySoon schedules another change after one was refused or failed.
 func (mo *membershipOperator) retrySoon() {
-	mo.scheduleWithin(min(2*mo.Run.Setup.Turnover, 2*time.Second))
+	mo.scheduleWithin(min(2*mo.Run.Setup.MembershipChangeInterval, 2*time.Second))
 }
 
 func (mo *membershipOperator) scheduleWithin(maxDelay time.Duration) {
@@ -68,7 +71,7 @@ func (mo *membershipOperator) scheduleWithin(maxDelay time.Duration) {
 	if mo.growing() {
 		maxDelay = min(maxDelay, time.Second)
 	}
-	mo.Run.World.After(mo.Chance.Duration(0, maxDelay), world.Client, func() {
+	mo.Run.World.After(mo.Rand.Duration(0, maxDelay), world.Client, func() {
 		if !mo.Run.Healed {
 			mo.act()
 		}
@@ -83,8 +86,8 @@ func (mo *membershipOperator) growing() bool {
 
 // act makes one change, to a current or former member.
 func (mo *membershipOperator) act() {
-	mo.Move()
-	if mo.Chance.Permille(60) {
+	mo.SwitchEndpoint()
+	if mo.Rand.Permille(60) {
 		mo.moveLeader()
 		return
 	}
@@ -93,7 +96,7 @@ func (mo *membershipOperator) act() {
 		mo.scheduleNext()
 		return
 	}
-	member := members[mo.Chance.Intn(len(members))]
+	member := members[mo.Rand.Intn(len(members))]
 	learner := member
 	for _, m := range members {
 		if m.Learner {
@@ -105,13 +108,13 @@ func (mo *membershipOperator) act() {
 		return
 	}
 	if mo.growing() {
-		mo.send(&pb.MemberAddRequest{PeerURLs: mo.drawPeerURLs(), IsLearner: mo.Chance.Permille(600)})
+		mo.send(&pb.MemberAddRequest{PeerURLs: mo.drawPeerURLs(), IsLearner: mo.Rand.Permille(600)})
 		return
 	}
-	if mo.Chance.Permille(50) {
+	if mo.Rand.Permille(50) {
 		member = members[0]
 		// The id may be that of a removed member.
-		member.ID = uint64(mo.Run.Seats[mo.Chance.Intn(len(mo.Run.Seats))].Peer.ID)
+		member.ID = uint64(mo.Run.Replicas[mo.Rand.Intn(len(mo.Run.Replicas))].Peer.ID)
 	}
 	grow := 4
 	if len(members) >= maxMembers {
@@ -121,9 +124,9 @@ func (mo *membershipOperator) act() {
 	if len(mo.Run.Voters()) <= 3 {
 		shrink = 2 // most faults need three voters
 	}
-	switch mo.Chance.Weighted([]int{grow, grow, 5, shrink, 1}) {
+	switch mo.Rand.Weighted([]int{grow, grow, 5, shrink, 1}) {
 	case 0, 1:
-		mo.send(&pb.MemberAddRequest{PeerURLs: mo.drawPeerURLs(), IsLearner: mo.Chance.Permille(600)})
+		mo.send(&pb.MemberAddRequest{PeerURLs: mo.drawPeerURLs(), IsLearner: mo.Rand.Permille(600)})
 	case 2:
 		mo.send(&pb.MemberPromoteRequest{ID: learner.ID})
 	case 3:
@@ -154,8 +157,8 @@ func (mo *membershipOperator) send(request proto.Message) {
 // drawPeerURLs returns the next new member's URLs, often those of a removed member.
 func (mo *membershipOperator) drawPeerURLs() []string {
 	var freeURLs [][]string
-	for _, o := range mo.Run.Seats {
-		if urls := o.Peer.PeerURLs; o.Removed && !slices.ContainsFunc(mo.Run.Members, func(m statemachine.MemberInfo) bool { return slices.Equal(m.PeerURLs, urls) }) {
+	for _, o := range mo.Run.Replicas {
+		if urls := o.Peer.PeerURLs; o.Removed && !slices.ContainsFunc(mo.Run.Members, func(m logentry.MemberInfo) bool { return slices.Equal(m.PeerURLs, urls) }) {
 			freeURLs = append(freeURLs, urls)
 		}
 	}
@@ -180,14 +183,14 @@ func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID f
 	mo.Invoke(run.Setup.RequestTimeout()+time.Second, r, func(reply client.Reply) {
 		resp, ok := reply.Value.(Resp)
 		if err, _ := reply.Value.(error); ok || reply.Refused || reply.Entry != 0 ||
-			node.CertainlyNotApplied(err) {
+			request.CertainlyNotApplied(err) {
 			endChange()
 		}
 		if index := reply.Entry; ok {
 			run.Story.Say("the membership operator receives: %v, from entry %d", resp, index)
 			run.Counts.Changes++
 			if id := memberID(resp); id != 0 {
-				run.Violated(run.Checks.Changes.Acknowledged(id, index, isVoter, isLearner, run.Rosters.At(index)))
+				run.Violated(run.Checks.Changes.Acknowledged(id, index, isVoter, isLearner, run.Memberships.At(index)))
 			}
 		} else {
 			run.Story.Say("the membership change fails: %v", reply.Value)
@@ -198,7 +201,7 @@ func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID f
 		}
 		switch {
 		case !mo.followsPlan && mo.actors.shouldRepeat():
-			mo.Move()
+			mo.SwitchEndpoint()
 			mo.send(r)
 		case ok:
 			mo.scheduleNext()
@@ -210,7 +213,7 @@ func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID f
 
 // checkRepeatedChange describes a wrong reply to a change that was already made, or returns "".
 func (mo *membershipOperator) checkRepeatedChange(request proto.Message, reply client.Reply) string {
-	before := mo.Run.Rosters.At(max(reply.Entry, 1) - 1)
+	before := mo.Run.Memberships.At(max(reply.Entry, 1) - 1)
 	switch r := request.(type) {
 	case *pb.MemberPromoteRequest:
 		if client.Is[*pb.MemberPromoteResponse](reply.Value) && !slices.Contains(before.Learners, r.ID) {
@@ -228,7 +231,7 @@ func (mo *membershipOperator) checkRepeatedChange(request proto.Message, reply c
 			return "another member has these URLs"
 		}
 	case *pb.MemberUpdateRequest:
-		if client.Says(reply.Value, rpctypes.ErrPeerURLExist.Error()) && strings.HasPrefix(r.PeerURLs[0], movedURLPrefix) {
+		if client.HasMessage(reply.Value, rpctypes.ErrPeerURLExist.Error()) && strings.HasPrefix(r.PeerURLs[0], movedURLPrefix) {
 			return "no other member has these URLs"
 		}
 	}
@@ -242,18 +245,18 @@ func (mo *membershipOperator) moveLeader() {
 		mo.At = l
 	}
 	voters := mo.Run.Voters()
-	if len(voters) == 0 || mo.secondConn.Chance.Permille(200) {
+	if len(voters) == 0 || mo.secondConn.Rand.Permille(200) {
 		// The target may be ineligible, such as a learner or a removed member.
-		mo.requestTransfer(&mo.Connection, mo.Run.Seats[mo.Chance.Intn(len(mo.Run.Seats))], mo.scheduleNext)
+		mo.requestTransfer(&mo.Connection, mo.Run.Replicas[mo.Rand.Intn(len(mo.Run.Replicas))], mo.scheduleNext)
 		return
 	}
 	mo.secondConn.At = mo.At
-	mo.requestTransfer(&mo.Connection, voters[mo.Chance.Intn(len(voters))], mo.scheduleNext)
-	mo.requestTransfer(&mo.secondConn, voters[mo.secondConn.Chance.Intn(len(voters))], func() {})
+	mo.requestTransfer(&mo.Connection, voters[mo.Rand.Intn(len(voters))], mo.scheduleNext)
+	mo.requestTransfer(&mo.secondConn, voters[mo.secondConn.Rand.Intn(len(voters))], func() {})
 }
 
 // requestTransfer calls MoveLeader, and checks that the target has led if the call succeeds.
-func (mo *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Seat, done func()) {
+func (mo *membershipOperator) requestTransfer(c *client.Connection, to *cluster.Replica, done func()) {
 	requestedAt, starts := mo.Run.Now(), to.Starts
 	c.Invoke(5*time.Second, &pb.MoveLeaderRequest{TargetID: uint64(to.Peer.ID)}, func(reply client.Reply) {
 		if _, ok := reply.Value.(*pb.MoveLeaderResponse); ok && to.Starts == starts && !hasLedSince(to, requestedAt) {
@@ -264,12 +267,12 @@ func (mo *membershipOperator) requestTransfer(c *client.Connection, to *cluster.
 }
 
 // hasLedSince reports whether the member may have led at any time since the given one.
-func hasLedSince(s *cluster.Seat, since int64) bool {
-	return s.Process == nil || s.Process.Role == node.Leader || *ledUntilOf(s.Process) >= since
+func hasLedSince(s *cluster.Replica, since int64) bool {
+	return s.Process == nil || s.Process.Role == core.Leader || *ledUntilOf(s.Process) >= since
 }
 
 func startMembershipChanges(a *Actors) {
-	if a.Setup.Turnover > 0 {
+	if a.Setup.MembershipChangeInterval > 0 {
 		a.AllowChanges()
 		newMembershipOperator(a).scheduleNext()
 	}
@@ -280,8 +283,8 @@ type ledUntil int64
 
 func ledUntilOf(p *cluster.Process) *int64 { return (*int64)(cluster.Local[ledUntil](p)) }
 
-func recordStepDown(p *cluster.Process, next node.Standing) {
-	if p.Role == node.Leader && next.Role != node.Leader {
-		*ledUntilOf(p) = p.Seat.Cluster.Now()
+func recordStepDown(p *cluster.Process, next core.RaftState) {
+	if p.Role == core.Leader && next.Role != core.Leader {
+		*ledUntilOf(p) = p.Replica.Cluster.Now()
 	}
 }

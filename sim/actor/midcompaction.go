@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -128,7 +128,7 @@ func partiallyCompact(database []byte, to, removedBelow int64) []byte {
 
 // importFile builds a state machine from a database file.
 func importFile(file []byte, change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
-	f, err := backup.Open(bytes.NewReader(file), int64(len(file)))
+	f, err := etcddb.Open(bytes.NewReader(file), int64(len(file)))
 	if err != nil {
 		return nil, err
 	}

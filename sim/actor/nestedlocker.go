@@ -6,8 +6,8 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // nestedLocker holds a lock whose name extends that of the common lock or election by a slash. Its
@@ -35,13 +35,13 @@ func addNestedLockers(a *Actors) {
 }
 
 func (l *nestedLocker) start() {
-	l.Run.Pause(l.Chance.Duration(0, 3*time.Second), func() {
+	l.Run.Pause(l.Rand.Duration(0, 3*time.Second), func() {
 		if l.Run.Ended() || l.Run.HistoryFull() {
 			return
 		}
 		l.Open(func(ok bool) {
 			if !ok {
-				l.Client.Move()
+				l.Client.SwitchEndpoint()
 				l.start()
 				return
 			}
@@ -52,11 +52,11 @@ func (l *nestedLocker) start() {
 
 // lock holds the lock for a while, and then lets its lease expire.
 func (l *nestedLocker) lock() {
-	rec := l.QueueUp(l.name)
+	rec := l.Enqueue(l.name)
 	l.AwaitLock(rec, 10*time.Second, func() {
 		var hold time.Duration
-		if rec.Outcome == linearizability.Answered {
-			hold = l.Chance.Duration(0, 10*time.Second)
+		if rec.Outcome == linearizability.Succeeded {
+			hold = l.Rand.Duration(0, 10*time.Second)
 		}
 		l.Run.World.After(hold, world.Client, func() {
 			l.Abandon()

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // permissionProber ("snoop" in plans) accesses possibly forbidden keys indirectly: in transactions,
@@ -34,14 +34,14 @@ func addPermissionProber(a *Actors) {
 }
 
 func (p *permissionProber) scheduleNext() {
-	p.Run.Pause(p.Chance.Duration(0, 500*time.Millisecond), func() {
+	p.Run.Pause(p.Rand.Duration(0, 500*time.Millisecond), func() {
 		switch r := p.Run; {
 		case r.Ended() || r.Quiet:
 		case r.HistoryFull():
 			p.scheduleNext()
 		default:
-			if p.Chance.Permille(100) {
-				p.Move()
+			if p.Rand.Permille(100) {
+				p.SwitchEndpoint()
 			}
 			if p.innerRNG.Permille(600) {
 				inner := p.Workload.Inner(workload.Known{Revision: p.Seen, Compacted: r.Compacted})
@@ -59,7 +59,7 @@ func (p *permissionProber) scheduleNext() {
 }
 
 func (p *permissionProber) nextRequest() proto.Message {
-	c := p.Chance
+	c := p.Rand
 	key := fmt.Appendf(nil, "%s/%02d", probedGroup, c.Intn(4))
 	p.valueCount++
 	put := &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "snoop %d", p.valueCount)}

@@ -12,7 +12,7 @@ import (
 
 // newRootConnection returns a connection that acts as root.
 func newRootConnection(a *Actors, name string, id int) *client.Connection {
-	c := &client.Connection{Run: a.Clients, ID: id, Chance: a.World.Stream(name), At: a.Seats[0], Part: a.Part}
+	c := &client.Connection{Run: a.Clients, ID: id, Rand: a.World.Stream(name), At: a.Replicas[0], Part: a.Part}
 	a.ActAs(c, name, client.RootUser)
 	return c
 }
@@ -31,7 +31,7 @@ type planMaintenance struct {
 // send sends a planned request, during the fault phase only.
 func (p *planMaintenance) send(e *plan.Event) {
 	r := p.actors
-	to, err := r.ToldSeat(e)
+	to, err := r.PlannedReplica(e)
 	if err != nil || r.Settling() {
 		return
 	}
@@ -41,7 +41,7 @@ func (p *planMaintenance) send(e *plan.Event) {
 			p.defragmenter = newDefragmenter(r)
 		}
 		p.defragmenter.At = to
-		p.defragmenter.Told = e
+		p.defragmenter.Planned = e
 		p.defragmenter.defragment(func() {})
 	case *pb.SnapshotRequest:
 		if p.backupClient == nil {
@@ -49,17 +49,17 @@ func (p *planMaintenance) send(e *plan.Event) {
 			p.backupClient.followsPlan = true
 		}
 		p.backupClient.At = to
-		p.backupClient.Told = e
+		p.backupClient.Planned = e
 		p.backupClient.takeBackup()
 	case *pb.DowngradeRequest:
 		if p.downgrader == nil {
 			p.downgrader = newDowngrader(r)
-			r.World.At(r.Setup.Trouble, world.Client, p.endDowngrade)
+			r.World.At(r.Setup.FaultPhase, world.Client, p.endDowngrade)
 		}
 		if !p.downgradePending {
 			p.downgradePending = true
 			p.downgrader.At = to
-			p.downgrader.Told = e
+			p.downgrader.Planned = e
 			p.downgrader.send(q, func() { p.downgradePending = false })
 		}
 	}

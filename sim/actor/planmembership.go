@@ -15,7 +15,7 @@ import (
 // sendPlanned sends a planned request, during the fault phase only.
 func (mo *membershipOperator) sendPlanned(e *plan.Event) {
 	r := mo.Run
-	to, err := r.ToldSeat(e)
+	to, err := r.PlannedReplica(e)
 	if err != nil || r.Healed {
 		return
 	}
@@ -24,7 +24,7 @@ func (mo *membershipOperator) sendPlanned(e *plan.Event) {
 		*id = uint64(member.Peer.ID)
 	}
 	mo.At = to
-	mo.Told = e
+	mo.Planned = e
 	if _, moves := request.(*pb.MoveLeaderRequest); moves {
 		mo.requestTransfer(&mo.Connection, member, func() {})
 	} else {
@@ -34,14 +34,14 @@ func (mo *membershipOperator) sendPlanned(e *plan.Event) {
 
 // plannedMember returns the member that an event refers to. An edited plan may add fewer members
 // than it counts; the last one is then used.
-func plannedMember(c *cluster.Cluster, e *plan.Event) *cluster.Seat {
+func plannedMember(c *cluster.Cluster, e *plan.Event) *cluster.Replica {
 	if n, err := strconv.ParseUint(e.Value(client.AddedChoice), 10, 16); err == nil {
-		return c.Seats[min(c.Setup.Members+int(n), len(c.Seats)-1)]
+		return c.Replicas[min(c.Setup.Members+int(n), len(c.Replicas)-1)]
 	}
-	s, err := c.SeatOf(cmp.Or(e.Value(client.MemberChoice), "m0"))
+	s, err := c.ReplicaOf(cmp.Or(e.Value(client.MemberChoice), "m0"))
 	if err != nil {
-		c.Failf(plan.Promise, "%v: %s: %v", e, client.MemberChoice, err)
-		return c.Seats[0]
+		c.Failf(plan.Invariant, "%v: %s: %v", e, client.MemberChoice, err)
+		return c.Replicas[0]
 	}
 	return s
 }

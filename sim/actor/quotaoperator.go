@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/workload"
@@ -33,8 +33,8 @@ const failuresBeforeFailover = 3
 
 // chooseMember picks an endpoint. The few that the clients know may all stay cut from the leader.
 func (o *quotaOperator) chooseMember() {
-	o.Move()
-	voters := slices.DeleteFunc(o.Run.Voters(), func(s *cluster.Seat) bool { return s.Absent })
+	o.SwitchEndpoint()
+	voters := slices.DeleteFunc(o.Run.Voters(), func(s *cluster.Replica) bool { return s.Absent })
 	if o.Run.Setup.Asked > 0 && o.failures >= failuresBeforeFailover && len(voters) > 0 {
 		o.At = voters[o.failures%len(voters)]
 	}
@@ -50,8 +50,8 @@ func addQuotaOperator(a *Actors) {
 	}
 }
 
-// CallOperator adds an operator to clear alarms, if the run has a quota and none yet.
-func CallOperator(a *Actors) {
+// AddQuotaOperator adds an operator to clear alarms, if the run has a quota and none yet.
+func AddQuotaOperator(a *Actors) {
 	if a.Setup.Limits.QuotaBytes == 0 || a.hasQuotaOperator {
 		return
 	}
@@ -63,8 +63,8 @@ func CallOperator(a *Actors) {
 
 // scheduleAlarmCheck lists the alarms within maxDelay, and handles any.
 func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
-	o.Run.World.After(o.Chance.Duration(maxDelay/5, maxDelay), world.Client, func() {
-		if o.Run.Quiet && !o.actors.OperatorOnCall {
+	o.Run.World.After(o.Rand.Duration(maxDelay/5, maxDelay), world.Client, func() {
+		if o.Run.Quiet && !o.actors.HasQuotaOperator {
 			o.scheduleAlarmCheck(maxDelay)
 			return
 		}
@@ -79,7 +79,7 @@ func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
 			if o.maybeRaiseCorruptAlarm(alarms) {
 				return
 			}
-			wait := o.Chance.Duration(0, 4*time.Second)
+			wait := o.Rand.Duration(0, 4*time.Second)
 			if o.Run.Healed {
 				wait = 0
 			}
@@ -110,11 +110,11 @@ func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.
 // maybeRaiseCorruptAlarm sometimes raises a cluster-wide CORRUPT alarm during a NOSPACE alarm, and
 // reports whether it did. Both must take effect.
 func (o *quotaOperator) maybeRaiseCorruptAlarm(alarms []*pb.AlarmMember) bool {
-	if !o.Run.Setup.Doubts || o.Run.Healed || slices.ContainsFunc(alarms, isCorrupt) || !o.Chance.Permille(700) {
+	if !o.Run.Setup.CorruptAlarms || o.Run.Healed || slices.ContainsFunc(alarms, isCorrupt) || !o.Rand.Permille(700) {
 		return false
 	}
 	o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}, "", func(proto.Message) {
-		o.Run.Counts.Doubts++
+		o.Run.Counts.CorruptAlarms++
 		o.scheduleAlarmCheck(time.Second)
 	})
 	return true
@@ -139,7 +139,7 @@ func (o *quotaOperator) recoverySteps(alarms []*pb.AlarmMember) (steps []workloa
 }
 
 func (o *quotaOperator) runSteps(steps []workload.Request) {
-	if len(steps) == 0 || o.Run.Quiet && !o.actors.OperatorOnCall {
+	if len(steps) == 0 || o.Run.Quiet && !o.actors.HasQuotaOperator {
 		o.scheduleAlarmCheck(time.Second)
 		return
 	}
@@ -168,22 +168,22 @@ func ownerHasSpace(c *cluster.Cluster, a *pb.AlarmMember) bool {
 			v := s.Process.Member.AcquireView()
 			stored, _ := v.Sizes()
 			v.Release()
-			return node.Roomy(stored, c.Setup.Node.AlarmQuota)
+			return quota.BelowQuota(stored, c.Setup.Node.AlarmQuota)
 		}
 	}
 	return true
 }
 
-// Relieved reports whether the members have cleared every NOSPACE alarm that they should. It is
-// false while an alarm that needs no operator is active although there is free space.
-func Relieved(c *cluster.Cluster) bool {
+// AlarmsCleared reports whether the members have cleared every NOSPACE alarm that they should. It
+// is false while an alarm that needs no operator is active although there is free space.
+func AlarmsCleared(c *cluster.Cluster) bool {
 	for _, s := range c.Present() {
 		if s.Process == nil {
 			continue
 		}
 		v := s.Process.Member.AcquireView()
 		stored, _ := v.Sizes()
-		hasStaleAlarm := node.Roomy(stored, c.Setup.Node.AlarmQuota) &&
+		hasStaleAlarm := quota.BelowQuota(stored, c.Setup.Node.AlarmQuota) &&
 			slices.ContainsFunc(v.Alarms(), func(a *pb.AlarmMember) bool {
 				return clearsAutomatically(c, a) && ownerHasSpace(c, a)
 			})

@@ -7,8 +7,8 @@ import (
 
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // readAfterWrite ("echoes" in plans) reads a key that another client puts, at a different member.
@@ -19,12 +19,12 @@ type readAfterWrite struct {
 	rng    *prng.Source
 	early  *client.Client
 	late   *client.Client
-	putOp  int           // history index of the put; -1: none
-	member *cluster.Seat // the member that they read from
+	putOp  int              // history index of the put; -1: none
+	member *cluster.Replica // the member that they read from
 }
 
 func addReadAfterWrite(a *Actors) {
-	if !a.Setup.Echoes {
+	if !a.Setup.ReadAfterWrite {
 		return
 	}
 	readers := &readAfterWrite{actors: a, rng: a.World.Stream("echoes"), early: a.Add(), late: a.Add(), putOp: -1}
@@ -38,12 +38,12 @@ func (w *readAfterWrite) onPut(c *client.Client, op int, put *pb.PutRequest) {
 	if w.actors.Healed || w.early.Op >= 0 || w.late.Op >= 0 || !w.rng.Permille(400) {
 		return
 	}
-	w.putOp, w.member = op, w.actors.Seats[w.rng.Intn(len(w.actors.Seats))]
+	w.putOp, w.member = op, w.actors.Replicas[w.rng.Intn(len(w.actors.Replicas))]
 	if w.member == c.At {
 		w.putOp = -1
 		return
 	}
-	w.actors.World.After(w.rng.Duration(0, 4*w.actors.Setup.Fair.DelayMost+2*time.Millisecond), world.Client, func() { w.read(w.early, put, op) })
+	w.actors.World.After(w.rng.Duration(0, 4*w.actors.Setup.Fair.MaxDelay+2*time.Millisecond), world.Client, func() { w.read(w.early, put, op) })
 }
 
 // onAnswer is called when a request has succeeded.

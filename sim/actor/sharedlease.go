@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // sharedLeaseClient ("sharers" in plans) locks or campaigns with one lease in concurrent calls, at
@@ -48,17 +48,17 @@ func addSharedLeaseClient(a *Actors, i int, name []byte) {
 }
 
 func (s *sharedLeaseClient) start() {
-	s.Run.Pause(s.Chance.Duration(0, 3*time.Second), func() {
+	s.Run.Pause(s.Rand.Duration(0, 3*time.Second), func() {
 		if s.Run.Ended() || s.Run.HistoryFull() {
 			return
 		}
 		s.Open(func(ok bool) {
 			if !ok {
-				s.Client.Move()
+				s.Client.SwitchEndpoint()
 				s.start()
 				return
 			}
-			s.round(1 + s.Chance.Intn(5))
+			s.round(1 + s.Rand.Intn(5))
 		})
 	})
 }
@@ -69,18 +69,18 @@ func (s *sharedLeaseClient) round(remaining int) {
 		s.endSession()
 		return
 	}
-	s.records, s.pending = nil, 1+s.Chance.Intn(3)
+	s.records, s.pending = nil, 1+s.Rand.Intn(3)
 	for range s.pending {
-		s.Run.World.After(s.Chance.Duration(0, 500*time.Millisecond), world.Client, func() { s.acquire(remaining) })
+		s.Run.World.After(s.Rand.Duration(0, 500*time.Millisecond), world.Client, func() { s.acquire(remaining) })
 	}
 }
 
 func (s *sharedLeaseClient) acquire(remaining int) {
-	if s.Chance.Permille(400) {
-		s.Calls.Move()
+	if s.Rand.Permille(400) {
+		s.Calls.SwitchEndpoint()
 	}
-	timeout := s.Chance.Duration(50*time.Millisecond, 6*time.Second)
-	rec := s.QueueUp(s.name)
+	timeout := s.Rand.Duration(50*time.Millisecond, 6*time.Second)
+	rec := s.Enqueue(s.name)
 	s.records = append(s.records, rec)
 	onDone := func() {
 		s.pending--
@@ -110,10 +110,10 @@ func (s *sharedLeaseClient) nextValue() []byte {
 
 // hold waits, may use a stale leader key, and then releases.
 func (s *sharedLeaseClient) hold(remaining int) {
-	s.Run.World.After(s.Chance.Duration(0, 2*time.Second), world.Client, func() {
-		if n := len(s.staleKeys); n > 0 && s.Chance.Permille(600) {
-			stale := s.staleKeys[s.Chance.Intn(n)]
-			if s.Chance.Permille(500) {
+	s.Run.World.After(s.Rand.Duration(0, 2*time.Second), world.Client, func() {
+		if n := len(s.staleKeys); n > 0 && s.Rand.Permille(600) {
+			stale := s.staleKeys[s.Rand.Intn(n)]
+			if s.Rand.Permille(500) {
 				s.Proclaim(stale, s.nextValue(), func(bool) { s.release(remaining) })
 			} else {
 				s.Resign(stale, func(bool) { s.release(remaining) })
@@ -128,7 +128,7 @@ func (s *sharedLeaseClient) hold(remaining int) {
 func (s *sharedLeaseClient) release(remaining int) {
 	var key []byte
 	for _, rec := range s.records {
-		if rec.Outcome == linearizability.Answered {
+		if rec.Outcome == linearizability.Succeeded {
 			key, rec.Until = rec.Key, s.Run.Now()
 		}
 	}
@@ -155,7 +155,7 @@ func (s *sharedLeaseClient) release(remaining int) {
 // endSession abandons or revokes the lease, and starts over.
 func (s *sharedLeaseClient) endSession() {
 	s.leader = nil
-	if s.Chance.Permille(500) || s.Gone {
+	if s.Rand.Permille(500) || s.Gone {
 		s.Abandon()
 		s.start()
 		return

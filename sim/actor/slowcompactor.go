@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // slowCompactor ("laggard" in plans) compacts often, but to the same or a slightly later revision,
@@ -31,8 +31,8 @@ func addSlowCompactor(a *Actors) {
 		compactor := &slowCompactor{Client: a.Add()}
 		a.ActAs(&compactor.Connection, "laggard", client.RootUser)
 		compactor.Done = func(ok bool) {
-			if !ok && compactor.Chance.Permille(300) {
-				compactor.Move()
+			if !ok && compactor.Rand.Permille(300) {
+				compactor.SwitchEndpoint()
 			}
 			compactor.scheduleNext()
 		}
@@ -41,11 +41,11 @@ func addSlowCompactor(a *Actors) {
 }
 
 func (s *slowCompactor) scheduleNext() {
-	s.Run.World.After(s.Chance.Duration(0, 100*time.Millisecond), world.Client, s.act)
+	s.Run.World.After(s.Rand.Duration(0, 100*time.Millisecond), world.Client, s.act)
 }
 
 func (s *slowCompactor) act() {
-	r, c, alarms := s.Run, s.Chance, s.alarms()
+	r, c, alarms := s.Run, s.Rand, s.alarms()
 	if len(alarms) == 0 {
 		s.burstLeft = slowCompactorBurst
 	}
@@ -66,7 +66,7 @@ func (s *slowCompactor) act() {
 			"z")
 	default:
 		// Clients do not see auto-compactions, so some steps are long.
-		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestTold()-r.Compacted)))
+		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestSeenRevision()-r.Compacted)))
 		s.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
 	}
 }

@@ -22,11 +22,11 @@ func addTombstoneCompactor(a *Actors) {
 }
 
 func (c *tombstoneCompactor) scheduleNext() {
-	c.Run.Pause(c.Chance.Duration(time.Second, 20*time.Second), func() {
+	c.Run.Pause(c.Rand.Duration(time.Second, 20*time.Second), func() {
 		if r := c.Run; r.Healed || r.Quiet || r.HistoryFull() {
 			return
 		}
-		c.Move()
+		c.SwitchEndpoint()
 		put := c.Workload.Put()
 		deletion := &pb.DeleteRangeRequest{Key: put.Message.(*pb.PutRequest).GetKey()}
 		c.try(put.Message, put.Group, func(proto.Message) {
@@ -57,7 +57,7 @@ func (c *tombstoneCompactor) try(m proto.Message, group string, done func(resp p
 // watchFrom makes all connected watchers watch all keys from a revision.
 func (c *tombstoneCompactor) watchFrom(from int64) {
 	for _, w := range c.Run.Watchers {
-		if w.Stream != nil && w.Stream.Live() < client.WatchesMost {
+		if w.Stream != nil && w.Stream.Live() < client.MaxWatches {
 			w.Create(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: from}, nil)
 		}
 	}

@@ -23,12 +23,12 @@ func addWaiterRevoker(a *Actors) {
 
 // beforeUnlock is called when holder is about to unlock.
 func (r *waiterRevoker) beforeUnlock(holder *locker) {
-	if r == nil || r.Op >= 0 || r.Run.Ended() || r.Run.HistoryFull() || !r.Chance.Permille(400) {
+	if r == nil || r.Op >= 0 || r.Run.Ended() || r.Run.HistoryFull() || !r.Rand.Permille(400) {
 		return
 	}
 	for _, l := range r.actors.lockers {
 		if l != holder && l.waiting {
-			r.Run.World.After(r.Chance.Duration(0, 2*r.Run.Setup.Fair.DelayMost+5*time.Millisecond), world.Client, func() {
+			r.Run.World.After(r.Rand.Duration(0, 2*r.Run.Setup.Fair.MaxDelay+5*time.Millisecond), world.Client, func() {
 				if l.waiting && r.Op < 0 && !r.Run.HistoryFull() {
 					r.Lease = l.Lease
 					r.Revoke(func() {})

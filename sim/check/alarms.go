@@ -6,9 +6,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/effect"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -22,17 +22,17 @@ const stuckTimeouts = 15
 func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 	a := r.GetAlarm()
 	if a.GetAction() != pb.AlarmRequest_DEACTIVATE || a.GetAlarm() != pb.AlarmType_NOSPACE ||
-		r.GetHeader().GetAuthRevision() != statemachine.Certified || r.GetHeader().GetUsername() != "" ||
+		r.GetHeader().GetAuthRevision() != statemachine.CertAuthRevision || r.GetHeader().GetUsername() != "" ||
 		a.GetMemberID() == proposer {
 		return
 	}
-	i := slices.IndexFunc(c.Seats, func(s *cluster.Seat) bool {
+	i := slices.IndexFunc(c.Replicas, func(s *cluster.Replica) bool {
 		return uint64(s.Peer.ID) == a.GetMemberID()
 	})
-	if i < 0 || c.Seats[i].Removed || c.Seats[i].Process == nil || c.Setup.Ways {
+	if i < 0 || c.Replicas[i].Removed || c.Replicas[i].Process == nil || c.Setup.DialByAddress {
 		return
 	}
-	ledAt, behind := c.Led[c.Seats[i].Process.Member.Status().Applied+1]
+	ledAt, behind := c.Led[c.Replicas[i].Process.Member.Status().Applied+1]
 	stuck := behind && time.Duration(c.Now()-ledAt) > stuckTimeouts*c.Setup.ElectionTimeout()
 	if verdict.StuckAlarm.If(&c.Counts, stuck) {
 		return
@@ -44,9 +44,9 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 	const inFlight = 5 * time.Second // a delayed message outlasts its fault
 	disturbed := within(window, func(e effect.Span) bool { return e.Host != nil }) ||
 		within(window+inFlight, func(e effect.Span) bool { return e.Peer != nil }) ||
-		slices.ContainsFunc(c.Present(), func(s *cluster.Seat) bool { return s.Host.Calm() < window })
+		slices.ContainsFunc(c.Present(), func(s *cluster.Replica) bool { return s.Host.FaultFree() < window })
 	if !disturbed && time.Duration(c.Now()-c.steps.electedAt[c.Last]) > window {
 		c.Failf("an alarm stays while its member needs it",
-			"%x has cleared the NOSPACE alarm of %s, which runs and is connected", proposer, c.Seats[i].Name)
+			"%x has cleared the NOSPACE alarm of %s, which runs and is connected", proposer, c.Replicas[i].Name)
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // backupState tracks the bucket. Its maps are never iterated.
@@ -33,25 +33,27 @@ func (c *Checks) addBucketChecks() {
 		noted: map[string][]uint64{}, orphans: map[string]bool{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Seat, c.Counts.LastOnes}
+		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Replica, c.Counts.LastMemberRecoveries}
 	})
 }
 
 // Restorable returns the last restorable entry of a backup series, or 0.
 func (c *Checks) Restorable(history string) (index uint64) {
-	for _, s := range c.catalog(history).Spans() {
+	for _, s := range c.catalog(history).Intervals() {
 		index = s.To.Index
 	}
 	return index
 }
 
-// Noted reports whether an entry, or an earlier one, has ever counted as backed up in a series.
+// BackedUp reports whether an entry, or an earlier one, has ever counted as backed up in a series.
 // Until then each leader begins with a full backup of its own.
-func (c *Checks) Noted(history string, index uint64) bool { return c.LastNoted(history, index) > 0 }
+func (c *Checks) BackedUp(history string, index uint64) bool {
+	return c.LastBackedUp(history, index) > 0
+}
 
-// LastNoted returns the last entry up to index that has counted as backed up in a series, or 0.
+// LastBackedUp returns the last entry up to index that has counted as backed up in a series, or 0.
 // A new leader needs the log from there on, whatever its predecessor has uploaded since.
-func (c *Checks) LastNoted(history string, index uint64) (last uint64) {
+func (c *Checks) LastBackedUp(history string, index uint64) (last uint64) {
 	for _, noted := range c.backups.noted[history] {
 		if noted <= index {
 			last = max(last, noted)
@@ -67,8 +69,8 @@ func (c *Checks) Orphaned(o archive.Object) bool { return c.backups.orphans[o.Na
 // isRestorable reports whether an entry of a backup series can be restored, or could until it was
 // pruned.
 func (c *Checks) isRestorable(history string, index uint64) bool {
-	spans := c.catalog(history).Spans()
-	return slices.ContainsFunc(spans, func(s archive.Span) bool {
+	spans := c.catalog(history).Intervals()
+	return slices.ContainsFunc(spans, func(s archive.RestorableInterval) bool {
 		return index <= s.To.Index && (index >= s.From.Index || c.startsBeforeRetention(s))
 	})
 }
@@ -83,29 +85,29 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 // startsBeforeRetention reports whether everything before a restorable interval is past retention,
 // by any member's clock. Any of the interval's full backups proves that, as the first may be dated
 // far ahead.
-func (c *Checks) startsBeforeRetention(s archive.Span) bool {
+func (c *Checks) startsBeforeRetention(s archive.RestorableInterval) bool {
 	retention := c.Setup.Node.BackupKeep
 	limit := c.LatestDate().Add(time.Millisecond - retention)
-	bases := s.Bases[:1]
+	bases := s.FullBackups[:1]
 	if c.WrongClocks {
-		bases = s.Bases
+		bases = s.FullBackups
 	}
 	return retention > 0 && slices.ContainsFunc(bases, func(o archive.Object) bool {
 		return o.Time().Before(limit)
 	})
 }
 
-// checkShipNote checks a committed record of an upload. Members rely on it to truncate the log, and
+// checkBackupNote checks a committed record of an upload. Members rely on it to truncate the log, and
 // to report healthy backups.
-func (c *Checks) checkShipNote(n *statemachine.ShipNote) {
-	if n == nil || n.Shipped == 0 {
+func (c *Checks) checkBackupNote(n *logentry.BackupNote) {
+	if n == nil || n.Uploaded == 0 {
 		return
 	}
 	c.backups.noted[n.History] = append(c.backups.noted[n.History],
-		n.Shipped, max(n.Shipped, n.Uploads.Last))
-	if !c.isRestorable(n.History, n.Shipped) {
-		c.Failf("what counts as shipped can be restored", "%v, but the bucket offers %v", n,
-			c.catalog(n.History).Spans())
+		n.Uploaded, max(n.Uploaded, n.Uploads.Last))
+	if !c.isRestorable(n.History, n.Uploaded) {
+		c.Failf("what counts as backed up can be restored", "%v, but the bucket offers %v", n,
+			c.catalog(n.History).Intervals())
 	}
 }
 
@@ -117,26 +119,26 @@ func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool
 	}
 	catalog := c.catalog(o.History)
 	if !removed {
-		if o.Kind == archive.Base && !c.WrongClocks && o.UnixMs <= c.UnixMs[o.Index] {
+		if o.Kind == archive.FullBackup && !c.WrongClocks && o.UnixMs <= c.UnixMs[o.Index] {
 			c.Failf("each moment that is offered restores",
 				"%s has a write of its own millisecond, which a restore to that time must exclude", name)
 		}
 		o.Stored = storedBytes
 		catalog.Add(o)
-		c.Counts.Shipped++
+		c.Counts.Uploaded++
 		return
 	}
-	before := catalog.Spans()
+	before := catalog.Intervals()
 	*catalog = *catalog.Without(o)
 	c.Counts.Pruned++
 	sameState := func(a, b archive.Object) bool { return a.Index == b.Index }
-	left := len(slices.CompactFunc(slices.Clone(catalog.Bases), sameState))
-	if o.Kind == archive.Base && left < 3 {
+	left := len(slices.CompactFunc(slices.Clone(catalog.FullBackups), sameState))
+	if o.Kind == archive.FullBackup && left < 3 {
 		c.Failf("pruning keeps three full backups", "without %s, %d are left", name, left)
 	}
-	after := catalog.Spans()
+	after := catalog.Intervals()
 	for i, old := range before {
-		covers := func(s archive.Span) bool {
+		covers := func(s archive.RestorableInterval) bool {
 			return s.To.Index >= old.To.Index &&
 				(s.From.Index <= old.From.Index || c.startsBeforeRetention(s))
 		}
@@ -151,7 +153,7 @@ func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool
 type checkedBucket struct {
 	port.Bucket
 	checks        *Checks
-	seat          *cluster.Seat
+	replica       *cluster.Replica
 	clusterNumber uint64
 }
 
@@ -178,6 +180,6 @@ func (b checkedBucket) checkOwner(name string) {
 		}
 	}
 	if owner, known := owners[o.History]; !known || owner != b.clusterNumber {
-		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", b.seat, name)
+		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", b.replica, name)
 	}
 }

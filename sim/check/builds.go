@@ -5,30 +5,32 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // checkReadable checks that a member is sent no entry in a data format that it cannot read.
-func checkReadable(s *cluster.Seat, payload []byte) {
+func checkReadable(s *cluster.Replica, payload []byte) {
 	if s.Reads == 0 {
 		return
 	}
 	for _, data := range entriesIn(payload) {
-		if n := statemachine.Needs(data); n > s.Reads {
-			s.Cluster.Failf("nobody is sent what it can't read", "%s reads up to format version %d, and is sent a %s message with an entry of version %d", s.Name, s.Reads, node.MessageKind(payload), n)
+		if n := logentry.Needs(data); n > s.Reads {
+			s.Cluster.Failf("nobody is sent what it can't read", "%s reads up to format version %d, and is sent a %s message with an entry of version %d", s.Name, s.Reads, wire.MessageKind(payload), n)
 		}
 	}
 }
 
 // entriesIn returns the data of a message's log entries, or its forwarded batch.
 func entriesIn(payload []byte) (entries [][]byte) {
-	switch node.MessageKind(payload) {
+	switch wire.MessageKind(payload) {
 	case "forward":
-		return [][]byte{node.ForwardedBatch(payload)}
+		return [][]byte{request.ForwardedBatch(payload)}
 	case "raft":
 		msg := RaftOf(payload, raftpb.MsgApp)
 		for _, e := range msg.GetEntries() {
@@ -42,9 +44,9 @@ func entriesIn(payload []byte) (entries [][]byte) {
 
 // downMember is a member that is down when a leader is elected.
 type downMember struct {
-	term  uint64
-	seat  *cluster.Seat
-	epoch uint32 // of its last process
+	term    uint64
+	replica *cluster.Replica
+	epoch   uint32 // of its last process
 }
 
 // recordDownMembers records the members that are down when a leader is elected.
@@ -52,9 +54,9 @@ func (c *Checks) recordDownMembers(term uint64) {
 	if c.Older == 0 {
 		return
 	}
-	for _, s := range c.Seats {
+	for _, s := range c.Replicas {
 		if !s.Host.Up() && !s.Gone {
-			c.downAtElection = append(c.downAtElection, downMember{term: term, seat: s, epoch: s.Host.Epoch()})
+			c.downAtElection = append(c.downAtElection, downMember{term: term, replica: s, epoch: s.Host.Epoch()})
 		}
 	}
 }
@@ -68,8 +70,8 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 		return
 	}
 	for _, down := range c.downAtElection {
-		if down.term == term && !down.seat.Removed && !down.seat.Host.Up() && down.seat.Host.Epoch() == down.epoch {
-			c.Failf("the format version is raised when all members are there", "the leader of term %d has upgraded the format, although %s has been down since before that term", term, down.seat.Name)
+		if down.term == term && !down.replica.Removed && !down.replica.Host.Up() && down.replica.Host.Epoch() == down.epoch {
+			c.Failf("the format version is raised when all members are there", "the leader of term %d has upgraded the format, although %s has been down since before that term", term, down.replica.Name)
 		}
 	}
 }
@@ -80,7 +82,7 @@ func (ps *processState) checkAnnouncement(f port.Formats) {
 	raises := f.Needs > max(ps.announced, ps.checks.format)
 	ps.announced = f.Needs
 	// The removal of an absent member needs this format, whatever that member reads.
-	if !raises || f.Needs <= format.Envelopes || ps.Role != node.Leader || ps.Member == nil {
+	if !raises || f.Needs <= format.ProposalHeaders || ps.Role != core.Leader || ps.Member == nil {
 		return
 	}
 	v := ps.Member.AcquireView()
@@ -89,7 +91,7 @@ func (ps *processState) checkAnnouncement(f port.Formats) {
 		if h, known := ps.Handshakes[port.MemberID(m.ID)]; known && h.Reads.Known().Newest < f.Needs {
 			ps.checks.Failf("the format version is raised when all members are there",
 				"%s raises the format version to %d, although %x has said that it reads only up to %d",
-				ps.Seat.Name, f.Needs, m.ID, h.Reads.Known().Newest)
+				ps.Replica.Name, f.Needs, m.ID, h.Reads.Known().Newest)
 		}
 	}
 }

@@ -14,11 +14,12 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Checks checks the invariants of one cluster.
@@ -27,10 +28,10 @@ type Checks struct {
 	ledger
 	// Older is the older build's newest format in a mixed cluster, and otherwise 0.
 	Older format.Version
-	// OnPutOff is called for each request that is aborted on a read-set conflict, to be retried.
-	OnPutOff func(linearizability.Applied)
+	// OnDeferred is called for each request that is aborted on a read-set conflict, to be retried.
+	OnDeferred func(linearizability.Applied)
 	// Saving is the member from which a client is reading a snapshot, or nil.
-	Saving *cluster.Seat
+	Saving *cluster.Replica
 
 	downAtElection []downMember
 	imageRNG       *prng.Source // see crashimage.go
@@ -43,10 +44,10 @@ type ledger struct {
 	States     replicas.Equality
 	Headers    replicas.Headers
 	Durability replicas.Durability
-	Kept       replicas.Kept
-	Changes    replicas.Changes
+	Kept       replicas.AckedEntries
+	Changes    replicas.MembershipChanges
 	leaders    replicas.Leaders
-	removed    replicas.Removed
+	removed    replicas.RemovedProposers
 	steps      stepState
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
@@ -57,12 +58,12 @@ type ledger struct {
 	format         format.Version // the cluster's data format before entry Next
 	upgradeIndex   uint64         // the entry that last upgraded it
 	serving        bool           // the cluster version is set
-	appliedOrigins map[statemachine.Origin]bool
+	appliedOrigins map[logentry.Origin]bool
 	// Newest is each proposer's newest incarnation in the log.
 	Newest map[uint64]uint64
 	// First is when each entry was first applied, from index 1 on. Signed is whether each entry's
 	// format records the authors of its requests.
-	First  []linearizability.Moment
+	First  []linearizability.Timestamp
 	Signed []bool
 	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
 	// Both are keyed by index.
@@ -81,35 +82,35 @@ type ledger struct {
 
 func newLedger(cluster uint64) ledger {
 	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newStepState(), Next: 1,
-		format: format.Oldest, appliedOrigins: map[statemachine.Origin]bool{}, Newest: map[uint64]uint64{},
+		format: format.Oldest, appliedOrigins: map[logentry.Origin]bool{}, Newest: map[uint64]uint64{},
 		ClockError: map[uint64]time.Duration{},
 		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
 }
 
-// BeginAnew resets the checks for a new cluster, whose initial state contains the given requests.
-func (c *Checks) BeginAnew(initial *statemachine.View, requests []linearizability.Applied) {
+// Reset resets the checks for a new cluster, whose initial state contains the given requests.
+func (c *Checks) Reset(initial *statemachine.View, requests []linearizability.Applied) {
 	index, _ := initial.Applied()
 	c.ledger = newLedger(c.Setup.Node.ClusterID)
-	c.Rosters = replicas.Members{}
+	c.Memberships = replicas.Members{}
 	c.Log, c.Next, c.format = requests, index+1, initial.Format()
 	c.serving = initial.ClusterVersion() != ""
-	c.First = make([]linearizability.Moment, index)
+	c.First = make([]linearizability.Timestamp, index)
 	c.Signed = make([]bool, index)
 	c.sendQueue.sizes = make([]int, index)
 }
 
-// Truth returns the model of the committed log so far.
-func (c *Checks) Truth() *linearizability.Truth {
-	return linearizability.NewTruth(c.Log, func(index uint64) linearizability.Moment { return c.First[index-1] })
+// CommittedLog returns the model of the committed log so far.
+func (c *Checks) CommittedLog() *linearizability.CommittedLog {
+	return linearizability.NewCommittedLog(c.Log, func(index uint64) linearizability.Timestamp { return c.First[index-1] })
 }
 
 // handleCommitted checks and records an entry that a member is about to apply.
-func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
-	ps.applying, ps.readsBeforeApply = e, ps.Seat.Host.Disk("snap").Reads()
+func (c *Checks) handleCommitted(ps *processState, e core.LogEntry) {
+	ps.applying, ps.readsBeforeApply = e, ps.Replica.Host.Disk("snap").Reads()
 	c.Violated(c.Kept.Committed(e.Index, e.Term))
 	hash := xxhash.Sum64(e.Data)
-	c.Violated(c.Durability.Committed(uint64(ps.Seat.Peer.ID), e.Index, e.Term, hash))
-	if ps.Role == node.Leader {
+	c.Violated(c.Durability.Committed(uint64(ps.Replica.Peer.ID), e.Index, e.Term, hash))
+	if ps.Role == core.Leader {
 		c.Led[e.Index] = c.Now()
 		if e.Term == ps.Term {
 			c.recordTenure(e)
@@ -126,10 +127,10 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 	ps.checkFirstApply(e)
 	c.recordNewEntry(e, hash)
 	c.Last = e.Term
-	c.Signed = append(c.Signed, statemachine.Needs(e.Data) >= format.Authors)
-	c.First = append(c.First, linearizability.Moment{Stamp: c.Stamp(), Time: c.Now()})
+	c.Signed = append(c.Signed, logentry.Needs(e.Data) >= format.Authors)
+	c.First = append(c.First, linearizability.Timestamp{Stamp: c.Stamp(), Time: c.Now()})
 	c.sendQueue.sizes = append(c.sendQueue.sizes, len(e.Data))
-	b, err := statemachine.Decode(e.Data, format.Newest)
+	b, err := logentry.Decode(e.Data, format.Newest)
 	if err != nil {
 		c.handleRaftEntry(e)
 		return
@@ -138,16 +139,16 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 		c.UnixMs[e.Index] = b.UnixMs
 		c.checkDate(e.Index, b)
 	}
-	c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
-	if needs := statemachine.Needs(e.Data); b.Raise == 0 && needs > c.format {
+	c.removed.Proposed(e.Index, b.Proposer, c.Memberships.RemovedBy(b.Proposer))
+	if needs := logentry.Needs(e.Data); b.Raise == 0 && needs > c.format {
 		c.Failf("the format version is raised before it is used", "entry %d is written in format version %d, and the cluster's is %d", e.Index, needs, c.format)
 	}
 	origin := b.Origin
-	if origin == (statemachine.Origin{}) && b.Raise != 0 { // a bootstrap entry has no proposer
+	if origin == (logentry.Origin{}) && b.Raise != 0 { // a bootstrap entry has no proposer
 		c.format = max(c.format, b.Raise) // a restored state may be newer
 		return
 	}
-	if now := c.Rosters.Now(); !now.Has(b.Proposer) {
+	if now := c.Memberships.Current(); !now.Has(b.Proposer) {
 		return // a removed member's batch has no effect
 	}
 	if c.appliedOrigins[origin] || b.Incarnation < c.Newest[b.Proposer] {
@@ -157,7 +158,7 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 		return
 	}
 	c.appliedOrigins[origin], c.Newest[b.Proposer] = true, b.Incarnation
-	c.checkShipNote(b.Note)
+	c.checkBackupNote(b.Note)
 	if b.Raise > c.format {
 		c.format = b.Raise
 		c.upgradeIndex = e.Index
@@ -179,7 +180,7 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		c.checkAlarmCleared(b.Proposer, req)
-		if statemachine.IsAuth(req) {
+		if logentry.IsAuth(req) {
 			ps.copies.turnsLeft = 0
 		}
 		if a := req.GetAlarm(); a.GetAlarm() == pb.AlarmType_CORRUPT && a.GetMemberID() == 0 &&
@@ -190,36 +191,36 @@ func (c *Checks) handleCommitted(ps *processState, e node.LogEntry) {
 }
 
 // handleRaftEntry records an empty entry or a membership change.
-func (c *Checks) handleRaftEntry(e node.LogEntry) {
+func (c *Checks) handleRaftEntry(e core.LogEntry) {
 	var cc raftpb.ConfChange
 	if len(e.Data) == 0 || proto.Unmarshal(e.Data, &cc) != nil {
 		return
 	}
 	if cc.GetType() == raftpb.ConfChangeRemoveNode {
-		c.Changes.Removes(cc.GetNodeId(), e.Index)
+		c.Changes.RemovalRequested(cc.GetNodeId(), e.Index)
 	}
-	if b, err := statemachine.Decode(cc.GetContext(), format.Newest); err == nil {
-		c.removed.Proposed(e.Index, b.Proposer, c.Rosters.RemovedBy(b.Proposer))
+	if b, err := logentry.Decode(cc.GetContext(), format.Newest); err == nil {
+		c.removed.Proposed(e.Index, b.Proposer, c.Memberships.RemovedBy(b.Proposer))
 		// An undetected old copy may use the number again, for a batch that then has no effect.
-		if b.Origin != (statemachine.Origin{}) {
+		if b.Origin != (logentry.Origin{}) {
 			c.appliedOrigins[b.Origin] = true
 		}
 		c.steps.change, c.steps.changeIndex = b.Change, e.Index
-		if b.Change != nil && b.Change.Kind == statemachine.Replace {
-			c.Changes.Removes(b.Change.Member.Replaces, e.Index)
+		if b.Change != nil && b.Change.Kind == logentry.Replace {
+			c.Changes.RemovalRequested(b.Change.Member.Replaces, e.Index)
 		}
 	}
 }
 
 // checkState checks a member's state after it has applied an entry or installed a snapshot.
-func (c *Checks) checkState(ps *processState, s node.StateMark, installed bool) {
+func (c *Checks) checkState(ps *processState, s core.IndexedHash, installed bool) {
 	if last := ps.applied; s.Index <= last || !installed && last != 0 && s.Index != last+1 {
-		c.Failf("order of application", "%s applies entry %d after %d", ps.Seat.Name, s.Index, last)
+		c.Failf("order of application", "%s applies entry %d after %d", ps.Replica.Name, s.Index, last)
 	}
 	ps.applied = s.Index
-	c.Violated(c.States.Observe(uint64(ps.Seat.Peer.ID), s.Index, s.Hash))
+	c.Violated(c.States.Observe(uint64(ps.Replica.Peer.ID), s.Index, s.Hash))
 	if before, known := c.States.At(s.Index - 1); known {
-		c.Violated(c.removed.Applied(uint64(ps.Seat.Peer.ID), s.Index, before, s.Hash))
+		c.Violated(c.removed.Applied(uint64(ps.Replica.Peer.ID), s.Index, before, s.Hash))
 	}
 }
 
@@ -227,7 +228,7 @@ func (c *Checks) checkState(ps *processState, s node.StateMark, installed bool) 
 func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.Kept.Elected(term)
 	c.steps.electedAt[term] = c.Now()
-	c.Violated(c.leaders.Leads(uint64(ps.Seat.Peer.ID), uint64(ps.Seat.Host.Epoch()), term))
+	c.Violated(c.leaders.Elected(uint64(ps.Replica.Peer.ID), uint64(ps.Replica.Host.Epoch()), term))
 	c.recordDownMembers(term)
 }
 
@@ -240,7 +241,7 @@ const TenureGap = int64(time.Second)
 //
 // An entry that waited long in the send queue does not count either: the leader's new entries wait
 // behind that queue.
-func (c *Checks) recordTenure(e node.LogEntry) {
+func (c *Checks) recordTenure(e core.LogEntry) {
 	now, term := c.Now(), e.Term
 	if term < c.leaderTerm {
 		return // its successor is active

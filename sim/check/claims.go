@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/sim/check/verdict"
 )
 
 // A member acts on its own bookkeeping, and reports it in metrics. A wrong figure seldom has a
@@ -27,7 +27,7 @@ type claims struct {
 
 // checkClaims checks a member's status, once per tick.
 func (ps *processState) checkClaims() {
-	c, s := ps.checks, ps.Seat
+	c, s := ps.checks, ps.Replica
 	// A disk may be full for less than a tick.
 	ps.claims.wasFull = ps.claims.wasFull || s.Host.Disk("snap").Bounded()
 	if ps.Failed || c.World.Now() < ps.claims.checkedAt+c.Setup.Ticks(1) {
@@ -65,7 +65,7 @@ func (ps *processState) checkClaims() {
 func (ps *processState) checkReplayBytes(status *node.Status) {
 	sizes := ps.checks.sendQueue.sizes
 	if status.Applied == ps.claims.applied || status.Applied > uint64(len(sizes)) ||
-		status.Installing || ps.Seat.WrongFrom > 0 {
+		status.Installing || ps.Replica.WrongFrom > 0 {
 		return
 	}
 	ps.claims.applied = status.Applied
@@ -75,9 +75,9 @@ func (ps *processState) checkReplayBytes(status *node.Status) {
 	for _, size := range sizes[min(from, status.Applied):status.Applied] {
 		bytes += int64(size)
 	}
-	if counted := ps.Member.Books().ReplayBytes; counted < bytes {
+	if counted := ps.Member.FileAccounting().ReplayBytes; counted < bytes {
 		ps.checks.Failf(invariantClaims, "%s counts %d bytes since its snapshot, and has applied %d",
-			ps.Seat.Name, counted, bytes)
+			ps.Replica.Name, counted, bytes)
 	}
 }
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -28,11 +28,11 @@ type copiesState struct {
 
 func (c *Checks) addCopyChecks() {
 	replaced := func(p *cluster.Process) { c.stateOf(p).copies.turnsLeft = 0 }
-	c.On.Installed.Add(func(p *cluster.Process, _ node.StateMark) { replaced(p) })
+	c.On.Installed.Add(func(p *cluster.Process, _ core.IndexedHash) { replaced(p) })
 	c.On.Reconfigured.Add(func(p *cluster.Process, _ cluster.Change) { replaced(p) })
-	c.On.RoleChanged.Add(func(p *cluster.Process, _ node.Standing) { replaced(p) })
+	c.On.RoleChanged.Add(func(p *cluster.Process, _ core.RaftState) { replaced(p) })
 	c.On.Cleaned.Add(func(p *cluster.Process, _ []uint32) { replaced(p) })
-	c.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) {
+	c.On.Committed.Add(func(p *cluster.Process, e core.LogEntry) {
 		if len(e.Data) == 0 || e.Index == c.upgradeIndex { // a new leader's entry, or a new format
 			replaced(p)
 		}
@@ -46,7 +46,7 @@ func (c *Checks) addCopyChecks() {
 
 func (ps *processState) maybeCheckCopies() {
 	ps.copies.turnsLeft--
-	if ps.copies.turnsLeft >= 0 || ps.Failed || ps.Seat.WrongFrom > 0 || ps.Seat.Stopping ||
+	if ps.copies.turnsLeft >= 0 || ps.Failed || ps.Replica.WrongFrom > 0 || ps.Replica.Stopping ||
 		ps.Member.CommitIndex() == 0 { // it is uninitialized
 		return
 	}
@@ -61,7 +61,7 @@ func (ps *processState) maybeCheckCopies() {
 	}
 	verdict.Copies.Pass(&ps.checks.Counts)
 	if err != nil {
-		ps.checks.Failf(invariantCopies, "%s after entry %d: %v", ps.Seat.Name, ps.applied, err)
+		ps.checks.Failf(invariantCopies, "%s after entry %d: %v", ps.Replica.Name, ps.applied, err)
 	}
 }
 
@@ -72,14 +72,14 @@ func (ps *processState) checkToldPeers(v *statemachine.View) error {
 		told := func(p port.Peer) bool {
 			return p.ID == id && !p.Removed && slices.Equal(p.URLs, m.PeerURLs)
 		}
-		if id != ps.Seat.Peer.ID && !slices.ContainsFunc(ps.copies.peers, told) {
+		if id != ps.Replica.Peer.ID && !slices.ContainsFunc(ps.copies.peers, told) {
 			return fmt.Errorf("%s is at %v, but its network was told %v",
 				ps.checks.NameOf(id), m.PeerURLs, ps.copies.peers)
 		}
 	}
-	for _, s := range ps.checks.Seats {
+	for _, s := range ps.checks.Replicas {
 		told := func(p port.Peer) bool { return p.ID == s.Peer.ID }
-		removed := s != ps.Seat && v.Removed(uint64(s.Peer.ID))
+		removed := s != ps.Replica && v.Removed(uint64(s.Peer.ID))
 		if removed && !slices.ContainsFunc(ps.copies.peers, told) {
 			return fmt.Errorf("its network was not told of the removed member %s", s.Name)
 		}

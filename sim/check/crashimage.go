@@ -8,15 +8,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
@@ -39,9 +40,9 @@ type changeStep struct {
 // maybeCheckCrashImage boots an image at random, after a start that follows I/O errors, and at each
 // step of a membership change.
 func (ps *processState) maybeCheckCrashImage() {
-	s, c := ps.Seat, ps.checks
+	s, c := ps.Replica, ps.checks
 	walSyncs, snapSyncs := s.Host.Disk("wal").Syncs(), s.Host.Disk("snap").Syncs()
-	if walSyncs+snapSyncs == ps.syncs || c.ByHand || c.Setup.Kind == setup.KindLiveness {
+	if walSyncs+snapSyncs == ps.syncs || c.Manual || c.Setup.Kind == setup.KindLiveness {
 		return
 	}
 	firstTurn := ps.syncs == 0
@@ -61,7 +62,7 @@ func (ps *processState) maybeCheckCrashImage() {
 	ps.step = step
 	due := c.imageRNG.Intn(imageInterval) == 0 || stepChanged || firstTurn && s.RefusalsAtStart > 0
 	// The cost of a boot grows with the data, so large members are sampled less often.
-	if !due || c.imageRNG.Between(0, Stored(ps.Process)) > 16<<10 {
+	if !due || c.imageRNG.Between(0, StoredBytes(ps.Process)) > 16<<10 {
 		return
 	}
 	c.withSideWorld(func(w *sideWorld) { w.checkBoot(ps) })
@@ -82,14 +83,14 @@ func (c *Checks) withSideWorld(fn func(*sideWorld)) {
 	w := &sideWorld{checks: c, world: world.New(c.imageRNG.Uint64(), nil)}
 	defer func(reader io.Reader) { rand.Reader = reader }(rand.Reader)
 	rand.Reader = w.world.Draws(w.world.Stream("raft"))
-	mark.Aside(func() { fn(w) })
+	mark.Unrecorded(func() { fn(w) })
 }
 
 // memberCopy is a member on a copy of another member's disks.
 type memberCopy struct {
-	node.Ignore
+	core.NopObserver
 	*node.Member
-	seat      *cluster.Seat
+	replica   *cluster.Replica
 	host      *world.Host
 	peers     []port.Peer // as last passed to SetPeers
 	wasLeader bool
@@ -97,8 +98,8 @@ type memberCopy struct {
 }
 
 // copyMember copies a member's disks. It returns nil if a fault has damaged them.
-func (w *sideWorld) copyMember(s *cluster.Seat) *memberCopy {
-	c := &memberCopy{seat: s, host: w.world.AddHost(s.Peer.ID, 0)}
+func (w *sideWorld) copyMember(s *cluster.Replica) *memberCopy {
+	c := &memberCopy{replica: s, host: w.world.AddHost(s.Peer.ID, 0)}
 	for _, name := range cluster.DiskNames {
 		d := c.host.Disk(name)
 		d.Inherit(s.Host.Disk(name))
@@ -111,8 +112,8 @@ func (w *sideWorld) copyMember(s *cluster.Seat) *memberCopy {
 	return c
 }
 
-func (c *memberCopy) config() node.Config {
-	config := c.seat.Config()
+func (c *memberCopy) config() core.Config {
+	config := c.replica.Config()
 	config.KnownFormat = 0
 	return config
 }
@@ -120,7 +121,7 @@ func (c *memberCopy) config() node.Config {
 func (c *memberCopy) ports() node.Ports {
 	lane := c.host.Lane(time.Millisecond, time.Millisecond)
 	return node.Ports{Clock: c.host.Clock(), Network: copyNetwork{c.host.Network(), c}, Logger: c, Observer: c,
-		WALDisk: c.host.Disk("wal"), SnapshotDisk: c.host.Disk("snap"), WALLane: lane, SnapshotLane: lane, ReachLane: lane}
+		WALDisk: c.host.Disk("wal"), SnapshotDisk: c.host.Disk("snap"), WALLane: lane, SnapshotLane: lane, WatermarkLane: lane}
 }
 
 // open starts the copy, and reports whether it succeeded.
@@ -136,30 +137,30 @@ func (c *memberCopy) open() bool {
 }
 
 func (c *memberCopy) fail(invariant, format string, args ...any) {
-	c.seat.Cluster.Fail(&cluster.Failure{Promise: invariant, Subject: linearizability.Subject{Members: []uint64{uint64(c.seat.Peer.ID)}},
-		Story: fmt.Sprintf("if %s lost power now, ", c.seat.Name) + fmt.Sprintf(format, args...)})
+	c.replica.Cluster.Fail(&cluster.Failure{Invariant: invariant, Subject: linearizability.Subject{Members: []uint64{uint64(c.replica.Peer.ID)}},
+		Message: fmt.Sprintf("if %s lost power now, ", c.replica.Name) + fmt.Sprintf(format, args...)})
 }
 
 // storedState returns the Raft state that a member has recovered from disk.
-func storedState(m *node.Member) replicas.Stored {
+func storedState(m *node.Member) replicas.StoredState {
 	p := m.Progress()
 	if p.Commit == 0 && m.TermOf(p.Last) == 1 {
 		p.OpenChanges = 0 // with part of the bootstrap it has no configuration, and cannot campaign
 	}
-	return replicas.Stored{Term: p.Term, Vote: p.Vote, Last: p.Last, TermOf: m.TermOf, OpenChanges: p.OpenChanges}
+	return replicas.StoredState{Term: p.Term, Vote: p.Vote, Last: p.Last, TermOf: m.TermOf, PendingConfChanges: p.OpenChanges}
 }
 
 // checkBoot boots an image of a running member, and checks it against that member's votes and
 // acknowledgements.
 func (w *sideWorld) checkBoot(ps *processState) {
-	c := w.copyMember(ps.Seat)
+	c := w.copyMember(ps.Replica)
 	if verdict.ImageBoot.SkipIf(&w.checks.Counts, c == nil, verdict.DamagedImage) || !c.open() {
 		return
 	}
 	verdict.ImageBoot.Pass(&w.checks.Counts)
 	ps.checkSyncedClaim(c.Member)
-	w.checks.Counts.WhatIfs++
-	w.checks.Violated(ps.promised.Check(uint64(ps.Seat.Peer.ID), storedState(c.Member)))
+	w.checks.Counts.CrashImages++
+	w.checks.Violated(ps.sent.Check(uint64(ps.Replica.Peer.ID), storedState(c.Member)))
 	openChanges := c.Progress().OpenChanges
 	c.EndTurn() // applies the log
 	if c.exitErr != nil {
@@ -167,12 +168,12 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	}
 	// otherwise it has entries that the checks have not seen
 	if c.Status().Applied < w.checks.Next {
-		w.checks.checkRemovedPeers("after a power loss now, "+ps.Seat.Name, c.peers)
+		w.checks.checkRemovedPeers("after a power loss now, "+ps.Replica.Name, c.peers)
 	}
 	last := c.Progress().Last
-	*electionStateOf(ps.Seat) = electionState{wal.LogEnd{Index: last, Term: c.TermOf(last)}, c.CommitIndex(), c.voters()}
-	if openChanges > 0 && (len(electionStateOf(ps.Seat).voters) == 2 || w.checks.imageRNG.Permille(100)) {
-		w.checks.withSideWorld(func(w *sideWorld) { w.checkForcedStart(ps.Seat) })
+	*electionStateOf(ps.Replica) = electionState{wal.LogEnd{Index: last, Term: c.TermOf(last)}, c.CommitIndex(), c.voters()}
+	if openChanges > 0 && (len(electionStateOf(ps.Replica).voters) == 2 || w.checks.imageRNG.Permille(100)) {
+		w.checks.withSideWorld(func(w *sideWorld) { w.checkForcedStart(ps.Replica) })
 	}
 }
 
@@ -184,12 +185,12 @@ type electionState struct {
 }
 
 // checkForcedStart checks --force-new-cluster on an image with a pending membership change.
-func (w *sideWorld) checkForcedStart(s *cluster.Seat) {
+func (w *sideWorld) checkForcedStart(s *cluster.Replica) {
 	c := w.copyMember(s)
 	if c == nil {
 		return
 	}
-	_, _, err := offline.StandAlone(c.config(), c.ports())
+	_, _, err := offline.ForceNewCluster(c.config(), c.ports())
 	if verdict.ImageForce.SkipIf(&w.checks.Counts, err != nil, verdict.ForcedImageRefused) ||
 		!c.open() {
 		return
@@ -216,8 +217,10 @@ func (c *memberCopy) voters() (ids []uint64) {
 // checkElections checks that three or more voters can elect a leader without any one of them. The
 // recorded election states usually prove that. Otherwise it runs copies of the others.
 func (c *Checks) checkElections() {
-	newest := slices.MaxFunc(c.Seats, func(a, b *cluster.Seat) int { return cmp.Compare(electionStateOf(a).commit, electionStateOf(b).commit) })
-	voters := slices.DeleteFunc(slices.Clone(c.Seats), func(s *cluster.Seat) bool {
+	newest := slices.MaxFunc(c.Replicas, func(a, b *cluster.Replica) int {
+		return cmp.Compare(electionStateOf(a).commit, electionStateOf(b).commit)
+	})
+	voters := slices.DeleteFunc(slices.Clone(c.Replicas), func(s *cluster.Replica) bool {
 		return !slices.Contains(electionStateOf(newest).voters, uint64(s.Peer.ID))
 	})
 	for i, absent := range voters {
@@ -228,11 +231,11 @@ func (c *Checks) checkElections() {
 }
 
 // electable reports whether one of the members would win a quorum of its own configuration.
-func electable(seats []*cluster.Seat) bool {
-	return slices.ContainsFunc(seats, func(s *cluster.Seat) bool {
+func electable(replicas []*cluster.Replica) bool {
+	return slices.ContainsFunc(replicas, func(s *cluster.Replica) bool {
 		candidate, votes := electionStateOf(s), 0
-		for _, o := range seats {
-			if slices.Contains(candidate.voters, uint64(o.Peer.ID)) && !electionStateOf(o).end.Later(candidate.end) {
+		for _, o := range replicas {
+			if slices.Contains(candidate.voters, uint64(o.Peer.ID)) && !electionStateOf(o).end.After(candidate.end) {
 				votes++
 			}
 		}
@@ -245,14 +248,14 @@ func electable(seats []*cluster.Seat) bool {
 const maxElectionTimeouts = 100
 
 // checkElection runs copies of all members but one until they have a leader.
-func (w *sideWorld) checkElection(without *cluster.Seat) {
+func (w *sideWorld) checkElection(without *cluster.Replica) {
 	if verdict.ImageElection.SkipIf(&w.checks.Counts, !w.startAll(without), verdict.UnreadyVoter) ||
 		len(w.voters()) < 3 {
 		return
 	}
 	verdict.ImageElection.Pass(&w.checks.Counts)
-	w.checks.Counts.WhatIfElections++
-	w.world.Net().SetWeather(world.Weather{DelayLeast: time.Millisecond, DelayMost: time.Millisecond})
+	w.checks.Counts.CrashImageElections++
+	w.world.Net().SetConditions(world.LinkConditions{MinDelay: time.Millisecond, MaxDelay: time.Millisecond})
 	for until := maxElectionTimeouts * w.checks.Setup.ElectionTimeout(); w.world.Step(until); {
 		if slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return c.wasLeader }) {
 			return
@@ -262,15 +265,15 @@ func (w *sideWorld) checkElection(without *cluster.Seat) {
 		without.Name, maxElectionTimeouts)
 	for _, c := range w.copies {
 		message += fmt.Sprintf("; %s has the entries up to %d, the commit index %d and the voters %x",
-			c.seat.Name, c.Progress().Last, c.CommitIndex(), c.voters())
+			c.replica.Name, c.Progress().Last, c.CommitIndex(), c.voters())
 	}
-	w.checks.Fail(&cluster.Failure{Promise: "a cluster goes on without any one member", Story: message})
+	w.checks.Fail(&cluster.Failure{Invariant: "a cluster goes on without any one member", Message: message})
 }
 
 // startAll opens copies of all remaining members but one. It returns false if no guarantee holds: a
 // member is damaged, not ready, or of a build without commit hints.
-func (w *sideWorld) startAll(without *cluster.Seat) bool {
-	for _, s := range w.checks.Seats {
+func (w *sideWorld) startAll(without *cluster.Replica) bool {
+	for _, s := range w.checks.Replicas {
 		if s == without || s.Gone || (s.Learner || s.Pending) && !s.Began {
 			continue
 		}
@@ -289,7 +292,7 @@ func (w *sideWorld) startAll(without *cluster.Seat) bool {
 	}
 	return len(w.copies) > 0 && !slices.ContainsFunc(w.voters(), func(id uint64) bool {
 		return id != uint64(without.Peer.ID) &&
-			!slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return uint64(c.seat.Peer.ID) == id })
+			!slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return uint64(c.replica.Peer.ID) == id })
 	})
 }
 
@@ -298,10 +301,12 @@ func (w *sideWorld) voters() []uint64 {
 	return slices.MaxFunc(w.copies, func(a, b *memberCopy) int { return cmp.Compare(a.CommitIndex(), b.CommitIndex()) }).voters()
 }
 
-// RoleChanged implements node.Observer.
-func (c *memberCopy) RoleChanged(s node.Standing) { c.wasLeader = c.wasLeader || s.Role == node.Leader }
+// RoleChanged implements core.Observer.
+func (c *memberCopy) RoleChanged(s core.RaftState) {
+	c.wasLeader = c.wasLeader || s.Role == core.Leader
+}
 
-// Failed implements node.Observer.
+// Failed implements core.Observer.
 func (c *memberCopy) Failed(err error) { c.exitErr = err }
 
 // Log implements port.Logger.
@@ -312,14 +317,14 @@ func (c *memberCopy) Muted() bool { return true }
 
 // copyNetwork records the peers that a copy sets.
 type copyNetwork struct {
-	*world.Door
+	*world.NetworkPort
 	owner *memberCopy
 }
 
 // SetPeers implements port.Network.
 func (n copyNetwork) SetPeers(peers []port.Peer) {
 	n.owner.peers = peers
-	n.Door.SetPeers(peers)
+	n.NetworkPort.SetPeers(peers)
 }
 
-func electionStateOf(s *cluster.Seat) *electionState { return cluster.Local[electionState](s) }
+func electionStateOf(s *cluster.Replica) *electionState { return cluster.Local[electionState](s) }

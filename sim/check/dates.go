@@ -3,16 +3,16 @@ package check
 import (
 	"time"
 
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // checkDate checks that a batch is dated by its proposer's wall clock, and records that clock's
 // error. So the checks of authors stay exact when clocks are wrong.
-func (c *Checks) checkDate(index uint64, b *statemachine.Envelope) {
+func (c *Checks) checkDate(index uint64, b *logentry.Proposal) {
 	if !c.WrongClocks || b.UnixMs == 0 {
 		return
 	}
-	for _, s := range c.Seats {
+	for _, s := range c.Replicas {
 		if uint64(s.Peer.ID) != b.Proposer {
 			continue
 		}

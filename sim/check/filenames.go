@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -17,14 +17,14 @@ func (c *Checks) addFileNameChecks() {
 		ports.SnapshotDisk = nameCheckedDisk{ports.SnapshotDisk, c.stateOf(p)}
 	})
 	c.On.Started.Add(func(p *cluster.Process) {
-		if !formatFileUpgraded(p.Seat) {
+		if !formatFileUpgraded(p.Replica) {
 			return
 		}
 		for _, disk := range cluster.DiskNames {
-			names, _ := p.Seat.Host.Disk(disk).List() // never fails
+			names, _ := p.Replica.Host.Disk(disk).List() // never fails
 			for _, name := range names {
 				if filepath.Ext(name) == ".log" {
-					c.Failf("a start finishes the renaming of files", "%s has %s", p.Seat, name)
+					c.Failf("a start finishes the renaming of files", "%s has %s", p.Replica, name)
 				}
 			}
 		}
@@ -32,7 +32,7 @@ func (c *Checks) addFileNameChecks() {
 }
 
 // formatFileUpgraded reports whether builds before format.FileNames refuse a member's directory.
-func formatFileUpgraded(s *cluster.Seat) bool {
+func formatFileUpgraded(s *cluster.Replica) bool {
 	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.FormatName)
 	text, err := s.Host.Tree().Read(path)
 	return err == nil && strings.Contains(text, "\nformat 3\n")
@@ -56,13 +56,13 @@ func (d nameCheckedDisk) Rename(from, to string) error {
 	c := d.owner.checks
 	if filepath.Ext(from) == ".log" && d.owner.Member != nil && c.format < format.FileNames {
 		c.Failf("files keep their names while a rollback is possible",
-			"%s renames %s in format version %d", d.owner.Seat, from, c.format)
+			"%s renames %s in format version %d", d.owner.Replica, from, c.format)
 	}
 	return d.Disk.Rename(from, to)
 }
 
 func (d nameCheckedDisk) checkName(name string) {
-	s := d.owner.Seat
+	s := d.owner.Replica
 	if ext := filepath.Ext(name); ext != ".seg" && ext != ".marks" || formatFileUpgraded(s) {
 		return
 	}

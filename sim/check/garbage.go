@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // Value files take at most three times the stored data, plus two full files. More exactly: twice
@@ -21,9 +21,9 @@ import (
 // Collection takes time. So under load the bound covers the files and live values of some seconds
 // ago. On an idle cluster it covers all files.
 
-// SpacePromise names the invariant above, the space bound of value files. It is checked here under
-// load, and by a scenario when idle.
-const SpacePromise = "files of values go when they are garbage"
+// SpaceInvariant names the invariant above, the space bound of value files. It is checked here
+// under load, and by a scenario when idle.
+const InvariantSpace = "files of values go when they are garbage"
 
 // Times in ticks.
 const (
@@ -73,9 +73,9 @@ type timedLane struct {
 func (l timedLane) Run(work, done func()) {
 	g, now := &l.owner.garbage, l.owner.checks.World.Now()
 	g.pendingSince = append(g.pendingSince, now)
-	disk, stored := l.owner.Seat.Host.Disk("snap"), int64(0)
+	disk, stored := l.owner.Replica.Host.Disk("snap"), int64(0)
 	if disk.Bounded() && l.owner.Member != nil {
-		stored = Stored(l.owner.Process)
+		stored = StoredBytes(l.owner.Process)
 	}
 	var m spaceMargin
 	l.Lane.Run(func() {
@@ -93,8 +93,8 @@ func (l timedLane) Run(work, done func()) {
 }
 
 func (ps *processState) currentMargin(stored int64) (m spaceMargin) {
-	m.freeBytes, _ = ps.Seat.Host.Disk("snap").Room() // never fails
-	disk, _ := ps.Seat.Host.Disk("snap").Peek()
+	m.freeBytes, _ = ps.Replica.Host.Disk("snap").FreeSpace() // never fails
+	disk, _ := ps.Replica.Host.Disk("snap").Peek()
 	for _, snap := range listSnapshots(disk) {
 		if snap.Index == ps.Member.Status().SnapshotIndex {
 			m.referenced = ps.referencedFiles(disk, snap)
@@ -113,7 +113,7 @@ func (ps *processState) checkCleaningMargin(files []uint32) {
 	if i >= 0 && m.freeBytes < m.snapshotBytes {
 		ps.checks.Failf("cleaning leaves room for the snapshot that frees the files",
 			"%s has copied values of %s. Now %d bytes are free, and a snapshot takes %d",
-			ps.Seat.Name, values.Name(files[i]), m.freeBytes, m.snapshotBytes)
+			ps.Replica.Name, values.Name(files[i]), m.freeBytes, m.snapshotBytes)
 	}
 }
 
@@ -127,7 +127,7 @@ func (ps *processState) deferGarbageCheck(ticks int) {
 
 // detectCollectorDelays defers the check if anything keeps the member from collecting.
 func (ps *processState) detectCollectorDelays() {
-	s, c, g := ps.Seat, ps.checks, &ps.garbage
+	s, c, g := ps.Replica, ps.checks, &ps.garbage
 	slowBefore := c.World.Now() - c.Setup.Ticks(slowTicks)
 	status := ps.Member.Status()
 	g.savesOldState = g.savesOldState && c.Saving == s
@@ -150,8 +150,8 @@ func (ps *processState) detectCollectorDelays() {
 // isRestoredCandidate reports whether the member has only a backup, and so runs no task yet.
 func (ps *processState) isRestoredCandidate() bool {
 	status := ps.Member.Status()
-	return status.HistoryID == 0 && ps.Member.TermOf(status.Applied) == node.RestoredEntryTerm &&
-		status.Term > node.RestoredEntryTerm && status.Leader == 0
+	return status.HistoryID == 0 && ps.Member.TermOf(status.Applied) == core.RestoredEntryTerm &&
+		status.Term > core.RestoredEntryTerm && status.Leader == 0
 }
 
 // lacksSpaceToCollect reports whether there is garbage, but too little free space to delete any.
@@ -159,17 +159,17 @@ func (ps *processState) isRestoredCandidate() bool {
 // the file, for another snapshot.
 func (ps *processState) lacksSpaceToCollect() bool {
 	const copyOverhead = 64 // the header of the file that receives the copy
-	if !ps.Seat.Host.Disk("snap").Bounded() {
+	if !ps.Replica.Host.Disk("snap").Bounded() {
 		return false
 	}
-	m := ps.currentMargin(Stored(ps.Process))
+	m := ps.currentMargin(StoredBytes(ps.Process))
 	v := ps.Member.AcquireView()
 	defer v.Release()
 	hasGarbage := false
-	files, retained := ValueFiles(ps.Seat), ps.retainedFiles()
+	files, retained := ValueFiles(ps.Replica), ps.retainedFiles()
 	for _, f := range files[:max(0, len(files)-1)] { // the last file is still being written
 		var needed int64
-		for _, p := range v.Pieces(f.Number) {
+		for _, p := range v.Extents(f.Number) {
 			needed += int64(p.Bytes)
 		}
 		if 2*needed > f.Bytes || needed == 0 && retained[f.Number] {
@@ -193,7 +193,7 @@ func (ps *processState) lacksSpaceToCollect() bool {
 func (ps *processState) checkGarbage() {
 	c, g := ps.checks, &ps.garbage
 	now := c.World.Now()
-	if now < g.checkedAt+c.Setup.Ticks(1) || c.Setup.Node.Limits.ValueFileBytes == 0 || c.ByHand {
+	if now < g.checkedAt+c.Setup.Ticks(1) || c.Setup.Node.Limits.ValueFileBytes == 0 || c.Manual {
 		return
 	}
 	ps.detectCollectorDelays()
@@ -202,25 +202,25 @@ func (ps *processState) checkGarbage() {
 		return
 	}
 	if g.dueAt == 0 {
-		files := ValueFiles(ps.Seat)
+		files := ValueFiles(ps.Replica)
 		if len(files) < 2 {
 			return
 		}
-		disk, _ := ps.Seat.Host.Disk("snap").Peek()
+		disk, _ := ps.Replica.Host.Disk("snap").Peek()
 		g.dueAt = now + c.Setup.Ticks(CollectTicks+readTicks*max(0, len(listSnapshots(disk))-1))
 		g.newest, g.referenced, g.stored = files[len(files)-1].Number, ps.referencedBytes(), 0
 	}
-	g.stored = max(g.stored, Stored(ps.Process))
+	g.stored = max(g.stored, StoredBytes(ps.Process))
 	if now < g.dueAt {
 		return
 	}
 	g.dueAt = 0
-	c.Counts.SpaceLooks++
+	c.Counts.SpaceChecks++
 	verdict.Garbage.Pass(&c.Counts)
 	if bytes, _ := ps.bytesBefore(g.newest); bytes > spaceBound(c.Cluster, g.referenced, g.stored) {
-		c.Failf(SpacePromise,
+		c.Failf(InvariantSpace,
 			"the files of %s before %s take %d bytes. For %d ticks at most %d were referenced, and %d stored",
-			ps.Seat.Name, values.Name(g.newest), bytes, CollectTicks, g.referenced, g.stored)
+			ps.Replica.Name, values.Name(g.newest), bytes, CollectTicks, g.referenced, g.stored)
 	}
 }
 
@@ -229,7 +229,7 @@ func spaceBound(c *cluster.Cluster, referenced, stored int64) int64 {
 }
 
 // ValueFiles returns the value files on a member's disk, oldest first.
-func ValueFiles(s *cluster.Seat) (all []values.File) {
+func ValueFiles(s *cluster.Replica) (all []values.File) {
 	disk, _ := s.Host.Disk("snap").Peek()
 	names, _ := disk.List() // never fails, nor do Open and Size
 	for _, name := range names {
@@ -244,10 +244,10 @@ func ValueFiles(s *cluster.Seat) (all []values.File) {
 
 // retainedFiles returns the value files that retained snapshots reference, other than the latest.
 func (ps *processState) retainedFiles() map[uint32]bool {
-	disk, _ := ps.Seat.Host.Disk("snap").Peek()
+	disk, _ := ps.Replica.Host.Disk("snap").Peek()
 	newest, files := ps.Member.Status().SnapshotIndex, map[uint32]bool{}
 	for _, snap := range listSnapshots(disk) {
-		if ps.checks.Setup.Node.RetainLog != (node.Retained{}) && snap.Index < newest {
+		if ps.checks.Setup.Node.RetainLog != (core.Retained{}) && snap.Index < newest {
 			for _, file := range ps.referencedFiles(disk, snap) {
 				files[file] = true
 			}
@@ -262,10 +262,10 @@ func (ps *processState) bytesBefore(number uint32) (bytes, retained int64) {
 	retainedFiles := ps.retainedFiles()
 	v := ps.Member.AcquireView()
 	defer v.Release()
-	for _, f := range ValueFiles(ps.Seat) {
+	for _, f := range ValueFiles(ps.Replica) {
 		switch {
 		case f.Number >= number:
-		case retainedFiles[f.Number] && len(v.Pieces(f.Number)) == 0:
+		case retainedFiles[f.Number] && len(v.Extents(f.Number)) == 0:
 			retained += f.Bytes
 		default:
 			bytes += f.Bytes
@@ -278,28 +278,28 @@ func (ps *processState) bytesBefore(number uint32) (bytes, retained int64) {
 func (ps *processState) referencedBytes() (bytes int64) {
 	v := ps.Member.AcquireView()
 	defer v.Release()
-	for _, p := range Pieces(ps.Seat, v) {
+	for _, p := range Extents(ps.Replica, v) {
 		bytes += int64(p.Bytes)
 	}
 	return bytes
 }
 
-// Stored returns the number of bytes that a member stores.
-func Stored(p *cluster.Process) int64 {
+// StoredBytes returns the number of bytes that a member stores.
+func StoredBytes(p *cluster.Process) int64 {
 	v := p.Member.AcquireView()
 	defer v.Release()
 	bytes, _ := v.Sizes()
 	return bytes
 }
 
-// TakesTooMuch describes how an idle member exceeds the space bound, or returns "".
-func (c *Checks) TakesTooMuch(s *cluster.Seat) string {
+// ExcessSpace describes how an idle member exceeds the space bound, or returns "".
+func (c *Checks) ExcessSpace(s *cluster.Replica) string {
 	if s.Process == nil {
 		return s.Name + " is down"
 	}
 	ps := c.stateOf(s.Process)
 	bytes, retained := ps.bytesBefore(math.MaxUint32)
-	stored := Stored(ps.Process)
+	stored := StoredBytes(ps.Process)
 	if referenced := min(ps.referencedBytes(), stored); bytes > spaceBound(s.Cluster, referenced, stored) {
 		return fmt.Sprintf("the files of %s take %d bytes. %d are referenced, and %d stored", s.Name, bytes, referenced, stored)
 	}

@@ -7,10 +7,11 @@ import (
 
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -38,17 +39,17 @@ type processState struct {
 	*cluster.Process
 	checks *Checks
 	// applying is the current entry, and readsBeforeApply the disk's read count before it.
-	applying         node.LogEntry
+	applying         core.LogEntry
 	readsBeforeApply uint64
 	// applied is the applied index. usageCheckedAt is the index of the last checkUsage, plus a
 	// delay for large stores.
 	applied, usageCheckedAt uint64
 	// compactedTo is the revision up to which compaction has finished.
 	compactedTo int64
-	// promised has the votes and acknowledgements that the process has sent. committed is its
+	// sent has the votes and acknowledgements that the process has sent. committed is its
 	// commit index after the last turn, and ledTerm the last term in which it ended a turn as
 	// leader.
-	promised           *replicas.Promised
+	sent               *replicas.SentState
 	committed, ledTerm uint64
 	// syncs and step are its fsync count and its step in a membership change, as last sampled.
 	// changeIndex is its last index at that change's first step.
@@ -71,8 +72,8 @@ func (c *Checks) stateOf(p *cluster.Process) *processState {
 	return ps
 }
 
-// Reached returns a member's applied index, or 0 if it has only loaded its snapshot so far.
-func (c *Checks) Reached(p *cluster.Process) uint64 { return c.stateOf(p).applied }
+// AppliedIndex returns a member's applied index, or 0 if it has only loaded its snapshot so far.
+func (c *Checks) AppliedIndex(p *cluster.Process) uint64 { return c.stateOf(p).applied }
 
 // Committed returns a member's commit index after its last turn.
 func (c *Checks) Committed(p *cluster.Process) uint64 { return c.stateOf(p).committed }
@@ -97,26 +98,26 @@ func (c *Checks) addProcessChecks() {
 	c.On.Damaged.Add(
 		func(p *cluster.Process, _ string, _ int64, _ bool) { c.stateOf(p).deferGarbageCheck(stuckTicks) })
 	c.On.Cleaned.Add(func(p *cluster.Process, files []uint32) { c.stateOf(p).checkCleaningMargin(files) })
-	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		c.Headers.Reached(s.Term, s.Role == node.Leader)
-		if s.Role == node.Leader {
+	c.On.RoleChanged.Add(func(p *cluster.Process, s core.RaftState) {
+		c.Headers.ObserveTerm(s.Term, s.Role == core.Leader)
+		if s.Role == core.Leader {
 			c.handleElected(c.stateOf(p), s.Term)
 		}
 	})
 	c.On.Failed.Add(func(p *cluster.Process, err error) {
 		// An uninitialized member needs both disks, to write its disk id (the lineage file).
-		if errors.Is(err, port.ErrNoSpace) && !p.Seat.Host.Disk("wal").Bounded() &&
+		if errors.Is(err, port.ErrNoSpace) && !p.Replica.Host.Disk("wal").Bounded() &&
 			!verdict.FullAtFirstStart.If(&c.Counts,
 				strings.Contains(err.Error(), "write the data directory's lineage")) {
 			c.Failf("a member whose log has room does not end for want of room for a snapshot",
-				"%s: %v", p.Seat.Name, err)
+				"%s: %v", p.Replica.Name, err)
 		}
 	})
 }
 
 func (c *Checks) addTurnChecks() {
 	c.On.Receiving.Add(func(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
-		checkReadable(p.Seat, payload)
+		checkReadable(p.Replica, payload)
 		c.stateOf(p).maybeStartSlowRead(payload)
 		return payload
 	})
@@ -124,7 +125,7 @@ func (c *Checks) addTurnChecks() {
 		c.stateOf(m.From).checkSend(m.Payload)
 		return false
 	})
-	c.On.Peers.Add(func(p *cluster.Process, peers []port.Peer) { c.checkRemovedPeers(p.Seat.Name, peers) })
+	c.On.Peers.Add(func(p *cluster.Process, peers []port.Peer) { c.checkRemovedPeers(p.Replica.Name, peers) })
 	c.On.Announcing.Add(func(p *cluster.Process, f port.Formats) { c.stateOf(p).checkAnnouncement(f) })
 	c.On.TurnEnding.Add(func(p *cluster.Process) { c.stateOf(p).beforeTurnEnd() })
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool {
@@ -145,23 +146,23 @@ func (c *Checks) addTurnChecks() {
 
 func (c *Checks) addLogChecks() {
 	c.On.Writing.Add(func(p *cluster.Process, first, last uint64, durable bool) {
-		if p.Role == node.Leader && !durable {
+		if p.Role == core.Leader && !durable {
 			c.sendQueue.recordWrite(first, last, c.Now())
 		}
 	})
-	c.On.Committed.Add(func(p *cluster.Process, e node.LogEntry) { c.handleCommitted(c.stateOf(p), e) })
-	c.On.PutOff.Add(
+	c.On.Committed.Add(func(p *cluster.Process, e core.LogEntry) { c.handleCommitted(c.stateOf(p), e) })
+	c.On.Deferred.Add(
 		func(p *cluster.Process, index uint64, positions []int) { c.stateOf(p).handleAborted(index, positions) })
-	c.On.Applied.Add(func(p *cluster.Process, s node.StateMark) {
+	c.On.Applied.Add(func(p *cluster.Process, s core.IndexedHash) {
 		c.stateOf(p).checkNoDiskReads()
 		c.checkState(c.stateOf(p), s, false)
 	})
-	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
+	c.On.Installed.Add(func(p *cluster.Process, s core.IndexedHash) {
 		c.checkState(c.stateOf(p), s, true)
-		c.stateOf(p).garbage.savesOldState = c.Saving == p.Seat
+		c.stateOf(p).garbage.savesOldState = c.Saving == p.Replica
 	})
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {
-		c.Violated(c.Changes.Now(change.Index, change.Now))
+		c.Violated(c.Changes.Check(change.Index, change.Now))
 		c.checkMemberChange(change)
 		// Only a removal from a live cluster counts: a recovered cluster starts without the old
 		// one's members.

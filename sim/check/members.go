@@ -5,7 +5,7 @@ import (
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // checkMemberChange compares the result of a membership change with what it requests. All members
@@ -21,7 +21,7 @@ func (c *Checks) checkMemberChange(result cluster.Change) {
 	}
 	for _, got := range result.Members {
 		want := expectedMember(before, change, got.ID)
-		same := func(m statemachine.MemberInfo) bool {
+		same := func(m logentry.MemberInfo) bool {
 			return m.ID == got.ID && m.Learner == got.Learner &&
 				slices.Equal(m.PeerURLs, got.PeerURLs)
 		}
@@ -37,9 +37,9 @@ func (c *Checks) checkMemberChange(result cluster.Change) {
 
 // expectedMember returns a member's role and peer URLs after a change that has taken effect.
 func expectedMember(
-	before []statemachine.MemberInfo, change *statemachine.MemberChange, id uint64,
-) statemachine.MemberInfo {
-	find := func(id uint64) (m statemachine.MemberInfo) {
+	before []logentry.MemberInfo, change *logentry.MemberChange, id uint64,
+) logentry.MemberInfo {
+	find := func(id uint64) (m logentry.MemberInfo) {
 		for _, candidate := range before {
 			if candidate.ID == id {
 				m = candidate
@@ -53,15 +53,15 @@ func expectedMember(
 		return want
 	}
 	switch change.Kind {
-	case statemachine.AddVoter, statemachine.AddLearner:
-		want.Learner = change.Kind == statemachine.AddLearner
+	case logentry.AddVoter, logentry.AddLearner:
+		want.Learner = change.Kind == logentry.AddLearner
 		want.PeerURLs = change.Member.PeerURLs
-	case statemachine.Replace:
+	case logentry.Replace:
 		want.Learner = find(change.Member.Replaces).Learner
 		want.PeerURLs = change.Member.PeerURLs
-	case statemachine.Promote:
+	case logentry.Promote:
 		want.Learner = false
-	case statemachine.UpdatePeerURLs:
+	case logentry.UpdatePeerURLs:
 		want.PeerURLs = change.Member.PeerURLs
 	}
 	return want

@@ -52,11 +52,11 @@ func (ps *processState) checkLocalRead() {
 
 func (ps *processState) failStaleRead(index, committed uint64, began int64) {
 	ps.checks.Fail(&cluster.Failure{
-		Promise: invariantReadIndex,
-		Story: fmt.Sprintf("%s began a read at %s, when entry %d was committed. The read is "+
-			"confirmed with index %d", ps.Seat.Name, linearizability.Clock(began), committed, index),
+		Invariant: invariantReadIndex,
+		Message: fmt.Sprintf("%s began a read at %s, when entry %d was committed. The read is "+
+			"confirmed with index %d", ps.Replica.Name, linearizability.FormatTime(began), committed, index),
 		Subject: linearizability.Subject{
-			Members: []uint64{uint64(ps.Seat.Peer.ID)},
+			Members: []uint64{uint64(ps.Replica.Peer.ID)},
 			Entries: []uint64{index, committed},
 		},
 	})

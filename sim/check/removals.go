@@ -3,13 +3,13 @@ package check
 import (
 	"strings"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // A WAL segment or snapshot that is removed too early does harm only if the member crashes before
@@ -32,33 +32,33 @@ type removalCheckedDisk struct {
 
 // Remove implements port.Disk.
 func (d removalCheckedDisk) Remove(name string) error {
-	ps, s := d.owner, d.owner.Seat
+	ps, s := d.owner, d.owner.Replica
 	isData := strings.HasPrefix(name, "wal-") || strings.HasPrefix(name, "snap-")
 	damaged := s.MayBeDamaged || s.FoundDamage || s.ValuesDamaged || Defective(s)
 	if isData && !strings.HasSuffix(name, ".tmp") && ps.Member != nil && !damaged {
-		mark.Aside(func() { ps.checkRemoval(name) })
+		mark.Unrecorded(func() { ps.checkRemoval(name) })
 	}
 	return d.Disk.Remove(name)
 }
 
 // checkRemoval reads the durable WAL, which names the snapshot that a restart would load.
 func (ps *processState) checkRemoval(name string) {
-	_, log := ps.Seat.Host.Disk("wal").Peek()
+	_, log := ps.Replica.Host.Disk("wal").Peek()
 	durable, err := wal.Verify(log)
 	if err != nil {
 		ps.checks.Failf(invariantRemovals, "%s removes %s, but its durable WAL is unreadable: %v",
-			ps.Seat.Name, name, err)
+			ps.Replica.Name, name, err)
 		return
 	}
 	verdict.Removals.Pass(&ps.checks.Counts)
 	base := durable.Snapshot
 	needed := name == snapshot.Name(base.Index, base.Term)
 	if strings.HasPrefix(name, "wal-") {
-		segments := ps.Member.Books().Segments // the oldest is being removed
+		segments := ps.Member.FileAccounting().Segments // the oldest is being removed
 		needed = len(segments) < 2 || segments[1].Before > base.Index
 	}
 	if needed {
 		ps.checks.Failf(invariantRemovals, "%s removes %s, but a restart would begin at snapshot %d",
-			ps.Seat.Name, name, base.Index)
+			ps.Replica.Name, name, base.Index)
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -43,7 +43,7 @@ type checkedDisk struct {
 // isFailedRescue reports whether a removal only discards the copy of a deleted value file, which
 // the member has just failed to restore from its open descriptor.
 func (ps *processState) isFailedRescue(name string) bool {
-	return ps.Seat.ValuesDamaged && ps.roots.created == name &&
+	return ps.Replica.ValuesDamaged && ps.roots.created == name &&
 		ps.roots.createdAt == ps.checks.World.Now()
 }
 
@@ -52,7 +52,7 @@ func (d checkedDisk) Remove(name string) error {
 	ps := d.owner
 	if number, ok := valueFileNumber(name); ok && ps.Member != nil && !ps.isFailedRescue(name) {
 		if root := ps.findRoot(number); root != "" {
-			ps.checks.Failf(invariantRoots, "%s removes %s, though %s has values there", ps.Seat.Name, name, root)
+			ps.checks.Failf(invariantRoots, "%s removes %s, though %s has values there", ps.Replica.Name, name, root)
 		}
 		if ps.roots.removed == nil {
 			ps.roots.removed = map[uint32]bool{}
@@ -70,14 +70,14 @@ func (d checkedDisk) Rename(from, to string) error {
 		return err
 	}
 	ps.roots.snapshotFiles = nil // it may have replaced another snapshot
-	current, _ := ps.Seat.Host.Disk("snap").Peek()
+	current, _ := ps.Replica.Host.Disk("snap").Peek()
 	for _, snap := range listSnapshots(current) {
 		if snap.Name != to {
 			continue
 		}
 		files, _ := snapshot.Files(current, snap.Index, snap.Term, format.Newest) // see referencedFiles
 		if i := slices.IndexFunc(files, func(n uint32) bool { return ps.roots.removed[n] }); i >= 0 {
-			ps.checks.Failf(invariantRoots, "%s has removed %s, but %s references it", ps.Seat.Name, values.Name(files[i]), to)
+			ps.checks.Failf(invariantRoots, "%s has removed %s, but %s references it", ps.Replica.Name, values.Name(files[i]), to)
 		}
 	}
 	return nil
@@ -100,13 +100,13 @@ func listSnapshots(d port.Disk) []snapshot.Info {
 func (ps *processState) findRoot(number uint32) string {
 	v := ps.Member.AcquireView()
 	defer v.Release()
-	if len(v.Pieces(number)) > 0 {
+	if len(v.Extents(number)) > 0 {
 		return "its state"
 	}
-	if slow := ps.roots.slowView; slow != nil && len(slow.Pieces(number)) > 0 {
+	if slow := ps.roots.slowView; slow != nil && len(slow.Extents(number)) > 0 {
 		return "a view in use"
 	}
-	current, durable := ps.Seat.Host.Disk("snap").Peek()
+	current, durable := ps.Replica.Host.Disk("snap").Peek()
 	for _, snap := range listSnapshots(current) {
 		if slices.Contains(ps.referencedFiles(current, snap), number) {
 			return snap.Name
@@ -139,7 +139,7 @@ func (c *Checks) AddSlowReaders() { c.slowReadRNG = c.World.Stream("slow readers
 // maybeStartSlowRead sometimes pins a view when a snapshot chunk arrives.
 func (ps *processState) maybeStartSlowRead(payload []byte) {
 	c := ps.checks
-	if c.slowReadRNG == nil || c.Healed || ps.roots.slowView != nil || node.MessageKind(payload) != "chunk" {
+	if c.slowReadRNG == nil || c.Healed || ps.roots.slowView != nil || wire.MessageKind(payload) != "chunk" {
 		return
 	}
 	if c.slowReadRNG.Permille(500) {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // A member applies committed entries before its own fsync. This file checks the invariants that
@@ -48,7 +48,7 @@ func (c *Checks) addRunAheadChecks() {
 		}
 		ps.wal.writing = wal.LogEnd{Index: last, Term: p.Member.TermOf(last)}
 	})
-	c.On.Installed.Add(func(p *cluster.Process, s node.StateMark) {
+	c.On.Installed.Add(func(p *cluster.Process, s core.IndexedHash) {
 		ps := c.stateOf(p)
 		ps.checkSnapshotRecorded(s.Index)
 		if end := ps.wal.synced; s.Index > end.Index || c.CommittedTerm(s.Index) > end.Term {
@@ -66,8 +66,8 @@ func (c *Checks) addRunAheadChecks() {
 // entries were durable when the member acknowledged them.
 func (ps *processState) recordSynced(end wal.LogEnd) {
 	ps.wal.synced = end
-	id := uint64(ps.Seat.Peer.ID)
-	if ends := ps.checks.steps.durableEnds; end.Later(ends[id]) {
+	id := uint64(ps.Replica.Peer.ID)
+	if ends := ps.checks.steps.durableEnds; end.After(ends[id]) {
 		ends[id] = end
 	}
 }
@@ -83,7 +83,7 @@ func (ps *processState) hasSynced(index, term uint64) bool {
 // it.
 func (ps *processState) checkCommit(applied uint64) {
 	c := ps.checks
-	if ps.Member == nil || ps.Role != node.Leader || applied == 0 {
+	if ps.Member == nil || ps.Role != core.Leader || applied == 0 {
 		return
 	}
 	index := ps.Member.CommitIndex()
@@ -91,24 +91,24 @@ func (ps *processState) checkCommit(applied uint64) {
 		return
 	}
 	c.steps.onQuorum = index
-	ps.requireQuorum(wal.LogEnd{Index: index, Term: ps.Term}, c.Rosters.At(applied))
+	ps.requireQuorum(wal.LogEnd{Index: index, Term: ps.Term}, c.Memberships.At(applied))
 }
 
 // checkFirstApply checks an entry that checkCommit has not covered, as when its leader stepped down
 // in the same turn. That leader may not have applied the last membership change.
-func (ps *processState) checkFirstApply(e node.LogEntry) {
+func (ps *processState) checkFirstApply(e core.LogEntry) {
 	c := ps.checks
 	_, elected := c.steps.electedAt[e.Term]
 	recovered := !elected ||
 		verdict.ForcedCommit.If(&c.Counts, ps.Member == nil || e.Index <= ps.wal.committedAtStart)
 	entry := wal.LogEnd{Index: e.Index, Term: e.Term}
-	if before := c.Rosters.Previous(); e.Index > c.steps.onQuorum && !recovered &&
+	if before := c.Memberships.Previous(); e.Index > c.steps.onQuorum && !recovered &&
 		len(c.holders(entry, before)) <= len(before.Voters)/2 {
-		ps.requireQuorum(entry, c.Rosters.Now())
+		ps.requireQuorum(entry, c.Memberships.Current())
 	}
 }
 
-func (ps *processState) requireQuorum(entry wal.LogEnd, roster replicas.Roster) {
+func (ps *processState) requireQuorum(entry wal.LogEnd, roster replicas.Membership) {
 	if holders := ps.checks.holders(entry, roster); len(holders) <= len(roster.Voters)/2 {
 		ps.failAt(entry.Index, invariantQuorum, "considers entry %d of term %d committed. Of the "+
 			"voters %x, only %x have fsynced it", entry.Index, entry.Term, roster.Voters, holders)
@@ -117,9 +117,9 @@ func (ps *processState) requireQuorum(entry wal.LogEnd, roster replicas.Roster) 
 
 // holders returns the voters that have fsynced an entry. A log of a later term counts, since one
 // write may both add the entry and replace it, and Raft then acknowledges it.
-func (c *Checks) holders(entry wal.LogEnd, roster replicas.Roster) []uint64 {
+func (c *Checks) holders(entry wal.LogEnd, roster replicas.Membership) []uint64 {
 	return slices.DeleteFunc(slices.Clone(roster.Voters), func(id uint64) bool {
-		return entry.Later(c.steps.durableEnds[id])
+		return entry.After(c.steps.durableEnds[id])
 	})
 }
 
@@ -148,7 +148,7 @@ func (ps *processState) checkOwnSnapshot(name string) {
 // checkSnapshotRecorded checks that the WAL on disk reaches a snapshot that is being installed. It
 // skips a WAL that a fault has damaged.
 func (ps *processState) checkSnapshotRecorded(index uint64) {
-	summary, err := wal.Verify(ps.Seat.Host.Disk("wal").Durable())
+	summary, err := wal.Verify(ps.Replica.Host.Disk("wal").Durable())
 	if err == nil && summary.End().Index < index {
 		ps.failAt(index, invariantSnapshot, "installs a snapshot of entry %d, and its WAL ends with "+
 			"entry %d", index, summary.End().Index)
@@ -173,10 +173,10 @@ func (ps *processState) checkRunAhead() {
 
 func (ps *processState) failAt(index uint64, invariant, format string, args ...any) {
 	ps.checks.Fail(&cluster.Failure{
-		Promise: invariant,
-		Story:   ps.Seat.Name + " " + fmt.Sprintf(format, args...),
+		Invariant: invariant,
+		Message:   ps.Replica.Name + " " + fmt.Sprintf(format, args...),
 		Subject: linearizability.Subject{
-			Members: []uint64{uint64(ps.Seat.Peer.ID)},
+			Members: []uint64{uint64(ps.Replica.Peer.ID)},
 			Entries: []uint64{index},
 		},
 	})

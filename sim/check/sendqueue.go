@@ -3,7 +3,7 @@ package check
 import (
 	"cmp"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 // sendQueue estimates how long entries wait in a leader's log before they can be sent. Production's
@@ -24,9 +24,9 @@ func (q *sendQueue) recordWrite(first, last uint64, now int64) {
 // waitTime returns the time from a leader's write of an entry until enough earlier entries were
 // committed for the in-flight limits to admit it. appliedAt is when the leader applied each. It
 // assumes the fewest possible messages, so the result is a lower bound.
-func (q *sendQueue) waitTime(l *node.Limits, e node.LogEntry, appliedAt map[uint64]int64) int64 {
+func (q *sendQueue) waitTime(l *core.Limits, e core.LogEntry, appliedAt map[uint64]int64) int64 {
 	perMessage := cmp.Or(l.AppendBytes, 1<<20)
-	maxMessages, maxBytes := cmp.Or(l.AppendsUnderWay, 2048), cmp.Or(l.AppendsUnderWayBytes, 32<<20)
+	maxMessages, maxBytes := cmp.Or(l.AppendsInFlight, 2048), cmp.Or(l.AppendsInFlightBytes, 32<<20)
 	written, known := q.writtenAt[e.Index]
 	if !known {
 		return 0

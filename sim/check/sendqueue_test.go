@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 // A leader writes entries 1 to 9 at once. It applies one of them each second.
@@ -20,22 +20,22 @@ func TestWaitTime_IsTheTimeUntilTheLimitsLetAnEntryBeSent(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		limits node.Limits
+		limits core.Limits
 		want   time.Duration // of the last entry
 	}{
-		{"as in production", node.Limits{}, 0},
-		{"one entry at a time", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: 1}, 8 * time.Second},
-		{"three messages of one entry", node.Limits{AppendBytes: 1, AppendsUnderWay: 3}, 6 * time.Second},
-		{"two messages of two entries", node.Limits{AppendBytes: 2 * size, AppendsUnderWay: 2}, 5 * time.Second},
-		{"one message with room for all", node.Limits{AppendsUnderWay: 1}, 0},
-		{"bytes for four entries", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: 4 * size}, 5 * time.Second},
-		{"bytes for all entries", node.Limits{AppendBytes: 1, AppendsUnderWayBytes: entries * size}, 0},
+		{"as in production", core.Limits{}, 0},
+		{"one entry at a time", core.Limits{AppendBytes: 1, AppendsInFlightBytes: 1}, 8 * time.Second},
+		{"three messages of one entry", core.Limits{AppendBytes: 1, AppendsInFlight: 3}, 6 * time.Second},
+		{"two messages of two entries", core.Limits{AppendBytes: 2 * size, AppendsInFlight: 2}, 5 * time.Second},
+		{"one message with room for all", core.Limits{AppendsInFlight: 1}, 0},
+		{"bytes for four entries", core.Limits{AppendBytes: 1, AppendsInFlightBytes: 4 * size}, 5 * time.Second},
+		{"bytes for all entries", core.Limits{AppendBytes: 1, AppendsInFlightBytes: entries * size}, 0},
 	} {
-		if got := time.Duration(log.waitTime(&c.limits, node.LogEntry{Index: last, Data: data}, led)); got != c.want {
+		if got := time.Duration(log.waitTime(&c.limits, core.LogEntry{Index: last, Data: data}, led)); got != c.want {
 			t.Errorf("%s: the last entry waited %v, want %v", c.name, got, c.want)
 		}
 	}
-	if got := log.waitTime(&node.Limits{AppendBytes: 1, AppendsUnderWay: 1}, node.LogEntry{Index: last + 1, Data: data}, led); got != 0 {
+	if got := log.waitTime(&core.Limits{AppendBytes: 1, AppendsInFlight: 1}, core.LogEntry{Index: last + 1, Data: data}, led); got != 0 {
 		t.Errorf("an entry that this leader did not write waited %v", time.Duration(got))
 	}
 }

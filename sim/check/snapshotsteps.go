@@ -36,7 +36,7 @@ func (s ownSnapshot) WriteAt(p []byte, offset int64) (int, error) {
 	if ps.stepWrites > maxStepWrites {
 		ps.checks.Failf("a snapshot does not block writes",
 			"%s writes more than %d blocks of its snapshot without yielding the lane",
-			ps.Seat.Name, maxStepWrites)
+			ps.Replica.Name, maxStepWrites)
 	}
 	return s.File.WriteAt(p, offset)
 }

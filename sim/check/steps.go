@@ -10,11 +10,13 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // This file has the invariants that are checked at each step: when a member ends a turn, sends a
@@ -36,8 +38,8 @@ type stepState struct {
 	// onQuorum is the last entry that was found durable on a quorum when a leader committed it.
 	onQuorum uint64
 	// members are the newest members. change is the last committed change, at changeIndex.
-	members     []statemachine.MemberInfo
-	change      *statemachine.MemberChange
+	members     []logentry.MemberInfo
+	change      *logentry.MemberChange
 	changeIndex uint64
 }
 
@@ -50,23 +52,23 @@ func newStepState() stepState {
 // beforeTurnEnd checks that the turn's calls into the member have published all that they applied.
 func (ps *processState) beforeTurnEnd() {
 	if err := ps.Member.CheckCalls(); err != nil {
-		ps.checks.Failf("what is applied is published", "%s: %v", ps.Seat.Name, err)
+		ps.checks.Failf("what is applied is published", "%s: %v", ps.Replica.Name, err)
 	}
 }
 
 // afterTurn checks a new commit index, and a new leader's log, against the committed entries.
 func (ps *processState) afterTurn() {
-	if ps.Failed || ps.Seat.WrongFrom > 0 {
+	if ps.Failed || ps.Replica.WrongFrom > 0 {
 		return
 	}
-	c, m, id := ps.checks, ps.Member, uint64(ps.Seat.Peer.ID)
+	c, m, id := ps.checks, ps.Member, uint64(ps.Replica.Peer.ID)
 	commits := &c.steps.commits
-	if ps.Role == node.Leader && ps.ledTerm != ps.Term {
+	if ps.Role == core.Leader && ps.ledTerm != ps.Term {
 		ps.ledTerm = ps.Term
 		c.Violated(commits.Elected(id, ps.Term, m.Progress().Last, m.TermOf))
 	}
 	if to := m.CommitIndex(); to > ps.committed {
-		c.Violated(commits.Moved(id, ps.Term, ps.committed, to, m.TermOf))
+		c.Violated(commits.Advanced(id, ps.Term, ps.committed, to, m.TermOf))
 		ps.committed = to
 	}
 	ps.checkCommit(ps.applied)
@@ -77,28 +79,28 @@ func (ps *processState) afterTurn() {
 // checkSend checks and records an outgoing message.
 func (ps *processState) checkSend(payload []byte) {
 	c := ps.checks
-	if node.MessageKind(payload) == "forward" {
-		c.steps.sentAt[xxhash.Sum64(node.ForwardedBatch(payload))] = c.Now()
+	if wire.MessageKind(payload) == "forward" {
+		c.steps.sentAt[xxhash.Sum64(request.ForwardedBatch(payload))] = c.Now()
 		return
 	}
 	m := RaftOf(payload, raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgAppResp, raftpb.MsgReadIndexResp)
 	switch {
 	case m == nil || m.GetReject():
 	case m.GetType() == raftpb.MsgVote:
-		ps.promised.Voted(m.GetTerm(), m.GetFrom())
+		ps.sent.Voted(m.GetTerm(), m.GetFrom())
 	case m.GetType() == raftpb.MsgVoteResp:
-		ps.promised.Voted(m.GetTerm(), m.GetTo())
+		ps.sent.Voted(m.GetTerm(), m.GetTo())
 	case m.GetType() == raftpb.MsgReadIndexResp:
-		c.Violated(c.Kept.Confirms(m.GetFrom(), m.GetTerm(), m.GetIndex()))
+		c.Violated(c.Kept.CheckReadIndex(m.GetFrom(), m.GetTerm(), m.GetIndex()))
 	case m.GetTerm() == ps.Term: // otherwise a later leader's entries may be overwriting these
-		ps.promised.Acknowledged(m.GetTerm(), m.GetIndex(), ps.Member.TermOf)
+		ps.sent.Acknowledged(m.GetTerm(), m.GetIndex(), ps.Member.TermOf)
 	}
 }
 
 // RaftOf decodes a Raft message of one of the given types. It returns nil for any other payload.
 func RaftOf(payload []byte, types ...raftpb.MessageType) *raftpb.Message {
 	const typeTag = 1 << 3 // members write the type first
-	if node.MessageKind(payload) != "raft" ||
+	if wire.MessageKind(payload) != "raft" ||
 		len(payload) > 2 && payload[1] == typeTag && !slices.Contains(types, raftpb.MessageType(payload[2])) {
 		return nil
 	}
@@ -110,15 +112,15 @@ func RaftOf(payload []byte, types ...raftpb.MessageType) *raftpb.Message {
 }
 
 // recordNewEntry records an entry when it is first applied. hash is that of its data.
-func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
+func (c *Checks) recordNewEntry(e core.LogEntry, hash uint64) {
 	s := &c.steps
 	s.proposedAt[e.Index] = max(s.electedAt[e.Term], s.sentAt[hash])
 	if len(e.Data) > 0 {
 		return
 	}
 	if e.Term == s.lastEmptyTerm {
-		c.Fail(&cluster.Failure{Promise: "a leader writes one empty entry", Subject: linearizability.Subject{Entries: []uint64{e.Index}},
-			Story: fmt.Sprintf("entry %d is the second empty entry of term %d: Raft has refused a membership change", e.Index, e.Term)})
+		c.Fail(&cluster.Failure{Invariant: "a leader writes one empty entry", Subject: linearizability.Subject{Entries: []uint64{e.Index}},
+			Message: fmt.Sprintf("entry %d is the second empty entry of term %d: Raft has refused a membership change", e.Index, e.Term)})
 	}
 	s.lastEmptyTerm = e.Term
 }
@@ -126,10 +128,10 @@ func (c *Checks) recordNewEntry(e node.LogEntry, hash uint64) {
 // NotAbandoned checks that an applied request was not proposed after its client gave up at goneAt.
 func (c *Checks) NotAbandoned(op int, index uint64, abandonedAt int64) {
 	if proposedAt := c.steps.proposedAt[index]; abandonedAt != 0 && proposedAt > abandonedAt {
-		c.Fail(&cluster.Failure{Promise: "what its client has given up is not proposed again",
+		c.Fail(&cluster.Failure{Invariant: "what its client has given up is not proposed again",
 			Subject: linearizability.Subject{Ops: []int{op}, Entries: []uint64{index}},
-			Story: fmt.Sprintf("op %d was abandoned at %s. It was applied by entry %d, whose leader was elected, or was sent it, at %s",
-				op, linearizability.Clock(abandonedAt), index, linearizability.Clock(proposedAt))})
+			Message: fmt.Sprintf("op %d was abandoned at %s. It was applied by entry %d, whose leader was elected, or was sent it, at %s",
+				op, linearizability.FormatTime(abandonedAt), index, linearizability.FormatTime(proposedAt))})
 	}
 }
 

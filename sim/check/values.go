@@ -8,13 +8,14 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A defect (world.Defect) is a disk extent that does not return the written data. A member finds
@@ -23,7 +24,7 @@ import (
 // instead. A starting member refuses, reports the cause and changes nothing, or has lost nothing.
 
 // Defective reports whether any of a member's disks has defects.
-func Defective(s *cluster.Seat) bool {
+func Defective(s *cluster.Replica) bool {
 	for _, name := range cluster.DiskNames {
 		if len(s.Host.Disk(name).Defects()) > 0 {
 			return true
@@ -43,24 +44,24 @@ const ValuePrefix = "values-"
 func IsValueFile(name string) bool { return strings.HasPrefix(name, ValuePrefix) }
 
 // LacksValues reports whether a member's value files are damaged, or will be by the next write.
-func LacksValues(s *cluster.Seat) bool {
+func LacksValues(s *cluster.Replica) bool {
 	disk := s.Host.Disk("snap")
 	return disk.Misdirects(ValuePrefix) ||
 		slices.ContainsFunc(disk.Defects(), func(d world.Defect) bool { return IsValueFile(d.File) })
 }
 
-// Pieces returns the file locations of the values that a view references.
-func Pieces(s *cluster.Seat, v *statemachine.View) (all []statemachine.Piece) {
+// Extents returns the file locations of the values that a view references.
+func Extents(s *cluster.Replica, v *statemachine.View) (all []store.Extent) {
 	for _, f := range ValueFiles(s) {
-		for _, p := range v.Pieces(f.Number) {
-			all = append(all, p.Piece)
+		for _, p := range v.Extents(f.Number) {
+			all = append(all, p.Extent)
 		}
 	}
 	return all
 }
 
-// Plain returns the key-value at a location, or nil if it is compressed or unreadable.
-func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
+// PlainValue returns the key-value at a location, or nil if it is compressed or unreadable.
+func PlainValue(s *cluster.Replica, p store.Extent) *mvccpb.KeyValue {
 	const (
 		headerBytes = 9 // of a frame: see package values
 		plainKind   = 2 // a frame kind, in the header's last byte
@@ -79,7 +80,7 @@ func Plain(s *cluster.Seat, p statemachine.Piece) *mvccpb.KeyValue {
 
 // Needs reports whether a member's state references one of the defects, or its last snapshot cannot
 // read a value that the member still has.
-func Needs(s *cluster.Seat, defects []world.Defect) bool {
+func Needs(s *cluster.Replica, defects []world.Defect) bool {
 	if s.Process == nil {
 		return true
 	}
@@ -97,13 +98,13 @@ func Needs(s *cluster.Seat, defects []world.Defect) bool {
 	if err != nil {
 		return true
 	}
-	machine, _, err := snapshot.LoadWith(disk, summary.Snapshot, format.Newest, statemachine.Outside{From: 1, Files: files})
+	machine, _, err := snapshot.LoadWith(disk, summary.Snapshot, format.Newest, store.External{From: 1, Files: files})
 	if err != nil {
 		return true
 	}
 	saved := machine.Published().Stored()
 	for _, ok, err := saved.Next(); ok || err != nil; _, ok, err = saved.Next() {
-		var valueErr *statemachine.ValueError
+		var valueErr *store.ValueError
 		if errors.As(err, &valueErr) {
 			if kv, _ := v.ValueAt(valueErr.Key, valueErr.Revision); kv != nil {
 				return true
@@ -113,8 +114,8 @@ func Needs(s *cluster.Seat, defects []world.Defect) bool {
 	return false
 }
 
-func overlapsDefect(s *cluster.Seat, v *statemachine.View, defects []world.Defect) bool {
-	return slices.ContainsFunc(Pieces(s, v), func(p statemachine.Piece) bool {
+func overlapsDefect(s *cluster.Replica, v *statemachine.View, defects []world.Defect) bool {
+	return slices.ContainsFunc(Extents(s, v), func(p store.Extent) bool {
 		return slices.ContainsFunc(defects, func(d world.Defect) bool {
 			return d.File == values.Name(p.File) && d.Off < p.Offset+int64(p.Bytes) && p.Offset < d.Off+d.Size
 		})

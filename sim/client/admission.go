@@ -61,20 +61,20 @@ func (c *admissionChecker) observeRequest(msg proto.Message) {
 // observeError is called with the member's result of a wait. The call may consume it much later.
 func (c *admissionChecker) observeError(err error) {
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) {
-		c.refusedAt, c.leaderAtRefusal = c.process.Seat.Host.Clock().Now(), stateOf(c.process).leader
-		c.refusalTurn = c.process.Seat.Host.TurnBegan()
+		c.refusedAt, c.leaderAtRefusal = c.process.Replica.Host.Clock().Now(), stateOf(c.process).leader
+		c.refusalTurn = c.process.Replica.Host.TurnBegan()
 	}
 }
 
 func (c *admissionChecker) check(a Answer) {
 	subject := linearizability.Subject{Ops: []int{c.op}, Clients: []int{c.ID}}
 	if problem := c.checkRequireLeader(a); problem != "" {
-		c.Run.Fail(&cluster.Failure{Promise: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
-			Story: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", c.op, a.Err, c.requiresLeader, problem)})
+		c.Run.Fail(&cluster.Failure{Invariant: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
+			Message: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", c.op, a.Err, c.requiresLeader, problem)})
 	}
 	if refused := errors.Is(a.Err, rpctypes.ErrGRPCNotSupportedForLearner); refused != c.learnerMustRefuse {
-		c.Run.Fail(&cluster.Failure{Promise: "a learner serves what it knows itself, and nothing else", Subject: subject,
-			Story: fmt.Sprintf("op %d returns %v. The member had to refuse it as a learner: %v", c.op, a.Err, c.learnerMustRefuse)})
+		c.Run.Fail(&cluster.Failure{Invariant: "a learner serves what it knows itself, and nothing else", Subject: subject,
+			Message: fmt.Sprintf("op %d returns %v. The member had to refuse it as a learner: %v", c.op, a.Err, c.learnerMustRefuse)})
 	}
 }
 

@@ -12,9 +12,10 @@ import (
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/inspect"
 )
 
 const invariantAddress = "the history of a key has the address of the client that wrote it"
@@ -49,18 +50,18 @@ func (cl *Clients) putAddresses() map[int64]string {
 func (cl *Clients) NoteAuthors(v *statemachine.View) {
 	all, err := v.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 	if err != nil {
-		cl.Fail(&cluster.Failure{Promise: "a state can be read", Story: err.Error()})
+		cl.Fail(&cluster.Failure{Invariant: "a state can be read", Message: err.Error()})
 		return
 	}
 	cl.authored = cl.authored[:0]
 	addresses := cl.putAddresses()
 	for i := range all.Len() {
-		q := statemachine.PastQuery{Key: all.KeyValue(i).GetKey(), Most: 10, Bytes: 1 << 20, KeysOnly: true}
+		q := inspect.HistoryQuery{Key: all.KeyValue(i).GetKey(), Limit: 10, Bytes: 1 << 20, KeysOnly: true}
 		for more := true; more; {
-			var versions []statemachine.Past
-			versions, more, _ = v.Past(q) // a keys-only query reads no disk
+			var versions []inspect.HistoryEntry
+			versions, more, _ = v.KeyHistory(q) // a keys-only query reads no disk
 			for _, version := range versions {
-				a := requests.Authored{Key: q.Key, Revision: version.GetModRevision(), Known: version.Author != nil}
+				a := requests.Author{Key: q.Key, Revision: version.GetModRevision(), Known: version.Author != nil}
 				if a.Known {
 					a.User, a.Time = version.Author.User, simulatedTime(version.Author.UnixMs)
 				}
@@ -78,19 +79,19 @@ func (cl *Clients) NoteAuthors(v *statemachine.View) {
 
 // observedAuthors returns the authors from NoteAuthors and from History responses. Each time is
 // corrected by the error of the clock that it was read from.
-func (cl *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored {
+func (cl *Clients) observedAuthors(t *linearizability.CommittedLog) []requests.Author {
 	all := slices.Clone(cl.authored)
 	for _, o := range cl.History {
 		resp, _ := o.Response.(*inspectpb.HistoryResponse)
 		for _, v := range resp.GetVersions() {
-			all = append(all, requests.Authored{
+			all = append(all, requests.Author{
 				Key: o.Request.(*inspectpb.HistoryRequest).GetKey(), Revision: v.GetModRevision(),
 				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: simulatedTime(v.GetAuthor().GetUnixMs()),
 			})
 		}
 	}
 	for i := range all {
-		if pos := t.PlaceOf(all[i].Revision); pos != linearizability.Nowhere {
+		if pos := t.PositionOf(all[i].Revision); pos != linearizability.NoPosition {
 			all[i].Time -= int64(cl.Checks.ClockError[t.Log()[pos].Index])
 		}
 	}
@@ -98,5 +99,5 @@ func (cl *Clients) observedAuthors(t *linearizability.Truth) []requests.Authored
 }
 
 func simulatedTime(unixMs int64) int64 {
-	return int64(time.UnixMilli(unixMs).Sub(cluster.CalendarBegins))
+	return int64(time.UnixMilli(unixMs).Sub(cluster.CalendarStart))
 }

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/serve"
 )
 
 // In runs with scarce memory each member has a serve.Budget so small that calls wait for it.
@@ -36,13 +36,13 @@ type budget struct {
 }
 
 func (rt *callRuntime) initBudget() {
-	small := int64(rt.clients.Setup.Limits.LargeAnswer / 2)
+	small := int64(rt.clients.Setup.Limits.LargeResponseBytes / 2)
 	if small == 0 {
 		return
 	}
 	rt.budget.small = small
 	rt.budget.Budget = serve.NewBudget(serve.BudgetConfig{
-		Host: rt, Small: small, StallTimeout: stallTimeout,
+		Host: rt, SmallBytes: small, StallTimeout: stallTimeout,
 		Fits: func(int64) bool { return !rt.clients.MemoryShort },
 	})
 	rt.checkBudget()
@@ -99,7 +99,7 @@ func (rt *callRuntime) checkBudget() {
 	if rt.clients.MemoryShort {
 		size = lowMemoryBudget * b.small
 	}
-	if rt.clients.Healed || rt.clients.Calm.On {
+	if rt.clients.Healed || rt.clients.FaultFree.On {
 		size = steadyBudget * b.small
 	}
 	b.Resize(size)
@@ -145,7 +145,7 @@ func (rt *callRuntime) holdsResponses() bool {
 }
 
 func (rt *callRuntime) failBudget(invariant, format string, args ...any) {
-	rt.clients.Failf(invariant, rt.process.Seat.Name+": "+format, args...)
+	rt.clients.Failf(invariant, rt.process.Replica.Name+": "+format, args...)
 }
 
 // Request implements serve.Meter.

@@ -14,12 +14,13 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/serve"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
@@ -31,8 +32,8 @@ func Is[T any](v any) bool {
 	return ok
 }
 
-// Says reports whether v is an error with the given gRPC message.
-func Says(v any, text string) bool {
+// HasMessage reports whether v is an error with the given gRPC message.
+func HasMessage(v any, text string) bool {
 	err, ok := v.(error)
 	return ok && status.Convert(err).Message() == text
 }
@@ -71,13 +72,13 @@ func (cl *Clients) Add() *Client {
 func (cl *Clients) addAnonymous() *Client {
 	id := len(cl.clients)
 	s := cl.World.Stream("client " + strconv.Itoa(id))
-	c := &Client{Connection: Connection{Run: cl, ID: id, Chance: s, Part: cl.Part}, Op: -1}
+	c := &Client{Connection: Connection{Run: cl, ID: id, Rand: s, Part: cl.Part}, Op: -1}
 	c.requiresLeader = cl.World.Stream("asks for a leader " + strconv.Itoa(id)).Permille(250)
 	c.Retries = cl.World.Stream("retries " + strconv.Itoa(id)).Permille(500)
 	c.Address = cl.drawAddress(id)
 	c.Workload = workload.New(cl.Setup.Mix, cl.World.Stream("requests "+strconv.Itoa(id)))
 	c.Workload.NameValues(strconv.Itoa(id) + ".")
-	c.Move()
+	c.SwitchEndpoint()
 	cl.clients = append(cl.clients, c)
 	return c
 }
@@ -87,9 +88,9 @@ func (c *Client) RequireLeader(on bool) { c.requiresLeader = on }
 
 // Think schedules the client's next request after a random think time.
 func (c *Client) Think() {
-	d := c.Chance.Duration(0, 2*c.Run.Setup.Think)
-	if c.Chance.Permille(300) {
-		d = c.Chance.Duration(0, 20*time.Millisecond) // bursts make requests overlap
+	d := c.Rand.Duration(0, 2*c.Run.Setup.Think)
+	if c.Rand.Permille(300) {
+		d = c.Rand.Duration(0, 20*time.Millisecond) // bursts make requests overlap
 	}
 	c.Run.World.After(d, world.Client, c.sendNext)
 }
@@ -104,8 +105,8 @@ func (c *Client) sendNext() {
 	if r.Quiet || r.HistoryFull() {
 		return
 	}
-	if c.Chance.Permille(50) {
-		c.Move()
+	if c.Rand.Permille(50) {
+		c.SwitchEndpoint()
 	}
 	c.maybeMoveToLearner()
 	c.lastRequest = c.Workload.Next(workload.Known{Revision: c.Seen, Compacted: r.Compacted})
@@ -120,8 +121,8 @@ func (c *Client) sendNext() {
 // maybeMoveToLearner occasionally points the client at a learner, which refuses most requests.
 func (c *Client) maybeMoveToLearner() {
 	if c.Run.MembersChange() && c.Run.learnerRNG.Permille(20) {
-		if i := slices.IndexFunc(c.Run.Seats, func(s *cluster.Seat) bool { return s.Learner }); i >= 0 {
-			c.At = c.Run.Seats[i]
+		if i := slices.IndexFunc(c.Run.Replicas, func(s *cluster.Replica) bool { return s.Learner }); i >= 0 {
+			c.At = c.Run.Replicas[i]
 		}
 	}
 }
@@ -129,8 +130,8 @@ func (c *Client) maybeMoveToLearner() {
 // Send sends a request to the client's member, and returns its index in the history.
 func (c *Client) Send(msg proto.Message, group string) int {
 	rpc := c.Ask(msg, group)
-	c.Travels(rpc, msg, group)
-	rpc.SetOut()
+	c.ApplyPlan(rpc, msg, group)
+	rpc.Dispatch()
 	return c.Op
 }
 
@@ -140,7 +141,7 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	c.Op = len(r.History)
 	op, s := c.Op, c.At
 	cred := c.Who.Show()
-	r.History = append(r.History, linearizability.Operation{Client: c.ID, By: cred.caller, Call: r.Stamp(), Return: linearizability.Never,
+	r.History = append(r.History, linearizability.Operation{Client: c.ID, Caller: cred.caller, Call: r.Stamp(), Return: linearizability.Never,
 		Request: unwrapRequest(msg), Outcome: linearizability.Unknown, Member: uint64(s.Peer.ID)})
 	r.Groups = append(r.Groups, group)
 	r.Methods = append(r.Methods, methodPath(msg))
@@ -148,7 +149,7 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 		r.sent++
 	}
 	r.Story.SayOf(story.OfClients, "op %d: client %d sends to %s: %v", op, c.ID, s.Name, story.Text{Message: unwrapRequest(msg)})
-	rpc := c.NewCall(r.Setup.Patience, func(rpc *Call) { c.startCall(rpc, op, msg, cred) }, func(reply Reply) {
+	rpc := c.NewCall(r.Setup.Timeout, func(rpc *Call) { c.startCall(rpc, op, msg, cred) }, func(reply Reply) {
 		switch {
 		case reply.Got:
 			c.handleAnswer(op, reply.Value.(Answer), reply.incarnation)
@@ -226,20 +227,20 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 		o.Request = a.request
 	}
 	if a.caller != nil {
-		o.By = *a.caller
+		o.Caller = *a.caller
 	}
 	o.Err = a.Err
 	o.Index = a.index
 	o.Position = a.position
 	o.Incarnation = uint64(incarnation)
-	if isAnyOf(a.Err, rpctypes.ErrGRPCUserEmpty) && r.tokenMayBeExpired(o.By, r.Now()) {
+	if isAnyOf(a.Err, rpctypes.ErrGRPCUserEmpty) && r.tokenMayBeExpired(o.Caller, r.Now()) {
 		// a member that has not yet applied AuthEnable ignores an expired token
-		o.By = model.Caller{}
+		o.Caller = model.Caller{}
 	}
 	c.authRevision = a.authRevision
 	switch {
 	case a.Err == nil:
-		o.Outcome, o.Response, o.Return = linearizability.Answered, a.Response, r.Stamp()
+		o.Outcome, o.Response, o.Return = linearizability.Succeeded, a.Response, r.Stamp()
 		c.Seen = max(c.Seen, HeaderOf(a.Response).GetRevision())
 		if q, ok := o.Request.(*pb.CompactionRequest); ok {
 			r.Compacted = max(r.Compacted, q.GetRevision())
@@ -256,16 +257,16 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 			r.OnAnswer(op)
 		}
 	case a.Certain:
-		o.Outcome, o.Return = linearizability.Refused, r.Stamp()
+		o.Outcome, o.Return = linearizability.Rejected, r.Stamp()
 		r.Counts.Refused++
 	default:
 		r.Counts.Unknown++
 	}
 	r.World.Note(world.Judged, o.Member, a.index, a.Hash())
 	r.Story.SayOf(story.OfClients, "op %d: client %d receives: %v", op, c.ID, a)
-	if a.connRefused && c.Done == nil && !c.followsPlan() && c.Chance.Permille(400) {
+	if a.connRefused && c.Done == nil && !c.followsPlan() && c.Rand.Permille(400) {
 		c.Op = -1
-		c.retryAfterRestart(c.Chance.Permille(600))
+		c.retryAfterRestart(c.Rand.Permille(600))
 		return
 	}
 	c.finishOp(op, a.Err == nil)
@@ -279,15 +280,15 @@ func (c *Client) retryAfterRestart(needLeader bool) {
 	var poll func()
 	wait := func() {
 		pause := 20 * time.Millisecond
-		if singleMember = len(c.Run.Seats) == 1; singleMember && c.At.Process != nil {
+		if singleMember = len(c.Run.Replicas) == 1; singleMember && c.At.Process != nil {
 			pause = 2 * time.Millisecond
 		}
-		c.Run.World.After(c.Chance.Duration(0, pause), world.Client, poll)
+		c.Run.World.After(c.Rand.Duration(0, pause), world.Client, poll)
 	}
 	poll = func() {
 		switch process := c.At.Process; {
 		case c.Run.Quiet || c.Run.HistoryFull():
-		case process == nil && !c.At.Absent, process != nil && singleMember && needLeader && process.Role != node.Leader:
+		case process == nil && !c.At.Absent, process != nil && singleMember && needLeader && process.Role != core.Leader:
 			wait()
 		default:
 			c.Send(proto.Clone(c.lastRequest.Message), c.lastRequest.Group)
@@ -312,9 +313,9 @@ func (c *Client) finishOp(op int, ok bool) {
 		return
 	}
 	notLogged := !ok && (r.History[op].Index == 0)
-	if notLogged && c.Chance.Permille(600) {
-		c.Move()
-		if c.Chance.Permille(400) && !r.Quiet && !r.HistoryFull() {
+	if notLogged && c.Rand.Permille(600) {
+		c.SwitchEndpoint()
+		if c.Rand.Permille(400) && !r.Quiet && !r.HistoryFull() {
 			// Retry elsewhere, as client libraries do. The retry is a separate operation.
 			c.Send(proto.Clone(c.lastRequest.Message), c.lastRequest.Group)
 			return
@@ -376,7 +377,7 @@ func unwrapRequest(m proto.Message) proto.Message {
 }
 
 // newAnswer converts a call's outcome to an Answer, without the response.
-func (cl *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOnly bool) Answer {
+func (cl *Clients) newAnswer(s *cluster.Replica, o *call.Outcome, err error, readOnly bool) Answer {
 	a := Answer{Err: err, index: o.Applied.Index, position: o.Applied.Position}
 	if o.View != nil {
 		a.index, _ = o.View.Applied()
@@ -394,7 +395,7 @@ func (cl *Clients) newAnswer(s *cluster.Seat, o *call.Outcome, err error, readOn
 	if isMemoryError(err) {
 		a.index = 0 // independent of the state
 	}
-	a.Certain = readOnly || refused || noSpace || o.Applied.Index != 0 || node.CertainlyNotApplied(err)
+	a.Certain = readOnly || refused || noSpace || o.Applied.Index != 0 || request.CertainlyNotApplied(err)
 	if cl.checkValueError(s, err) {
 		a.index, a.Certain = 0, readOnly // any write was applied; only the response lacks a value
 	}

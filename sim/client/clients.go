@@ -1,6 +1,6 @@
 // Package client connects simulated clients to the members, and records their observations. It has
 // the connections, calls and streams, the server side of each call, and the operation history that
-// Judge checks against the Raft log. Package actor defines the clients' behaviour.
+// CheckHistory checks against the Raft log. Package actor defines the clients' behaviour.
 //
 // All code runs on the simulator's goroutine. Code that enters a member runs in one of its turns.
 package client
@@ -22,18 +22,18 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/watches"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/frontend"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/sim/world/prng"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Clients holds all clients of one run.
@@ -44,15 +44,15 @@ type Clients struct {
 	Damage *damage.Ledger
 	records
 
-	// Gate admits calls at all members, which differ only in their tokens. MemoryShort shrinks
+	// Admitter admits calls at all members, which differ only in their tokens. MemoryShort shrinks
 	// their budgets.
-	Gate        *call.Gate
+	Admitter    *call.Admitter
 	MemoryShort bool
 
 	// Quiet stops new requests. QuietUntil stops them until that time.
 	Quiet      bool
 	QuietUntil int64
-	Calm       Calm
+	FaultFree  FaultFree
 	// Timed turns off the simulated scheduling delays, while a check measures latencies.
 	Timed bool
 	// Compacted is the newest compaction revision acknowledged to any client. All clients draw
@@ -89,14 +89,14 @@ type Clients struct {
 	firstLogin   map[model.Caller]int64
 	tokenLastUse map[string]*int64
 	secrets      fakeSecrets
-	// Refounded is when a new cluster was bootstrapped, which invalidates old tokens; 0: never.
-	Refounded int64
+	// NewClusterAt is when a new cluster was bootstrapped, which invalidates old tokens; 0: never.
+	NewClusterAt int64
 }
 
 // records holds the clients' observations.
 type records struct {
 	History linearizability.History
-	// sent and succeeded count the requests that use up Setup.OpsMost: all but detcd's own calls
+	// sent and succeeded count the requests that use up Setup.MaxOps: all but detcd's own calls
 	// and the load.
 	sent, succeeded int
 	// Groups and Methods have the key group and the gRPC method of each operation in the history.
@@ -110,41 +110,41 @@ type records struct {
 	Observed   []*locks.ObserveRecord
 	// Backups are in the order of their entries.
 	Backups  []*replicas.Backup
-	authored []requests.Authored
+	authored []requests.Author
 	accesses []*access.Call
 }
 
 // New returns the clients of a cluster, which must not have members yet.
 func New(checks *check.Checks) *Clients {
 	c := checks.Cluster
-	cl := &Clients{Cluster: c, Checks: checks, Gate: &call.Gate{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
+	cl := &Clients{Cluster: c, Checks: checks, Admitter: &call.Admitter{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
 		learnerRNG: c.World.Stream("strays"), secrets: fakeSecrets{c.World.Stream("keys for tokens")},
 		conflictAborts: map[string]int{}, Passwords: map[string]string{}, firstLogin: map[model.Caller]int64{},
 		tokenLastUse: map[string]*int64{}}
-	cl.Gate.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
+	cl.Admitter.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
 		c.Setup.Node.ElectionTicks)
 	cl.transport = newHTTP2Transport(cl)
 	cl.traces = newTraces(cl)
 	cl.status = &statusChecker{run: cl, leaderByTerm: map[uint64]uint64{}}
 	cl.Damage = damage.New(checks)
-	checks.OnPutOff = cl.countConflictAbort
+	checks.OnDeferred = cl.countConflictAbort
 	c.On.Starting.Add(cl.transport.handleRestart)
 	c.On.Started.Add(func(p *cluster.Process) {
-		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(cl, p), p.Seat.Host.Clock().Now()
+		stateOf(p).runtime, stateOf(p).leader.since = newCallRuntime(cl, p), p.Replica.Host.Clock().Now()
 	})
 	// Calls that the turn has woken may begin another one.
 	c.On.TurnEnded.Add(func(p *cluster.Process) bool { return stateOf(p).runtime.runImmediate() })
-	c.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
-		at := p.Seat.Host.Clock().Now()
+	c.On.RoleChanged.Add(func(p *cluster.Process, s core.RaftState) {
+		at := p.Replica.Host.Clock().Now()
 		if s.Leader == 0 {
-			at = p.Seat.Host.TurnBegan() // Raft lost the leader before the member reported it
+			at = p.Replica.Host.TurnBegan() // Raft lost the leader before the member reported it
 		}
 		stateOf(p).leader.update(s.Leader, at)
-		if s.Role == node.Leader {
-			cl.status.leaderByTerm[s.Term] = uint64(p.Seat.Peer.ID)
+		if s.Role == core.Leader {
+			cl.status.leaderByTerm[s.Term] = uint64(p.Replica.Peer.ID)
 		}
 	})
-	c.On.Installed.Add(func(p *cluster.Process, _ node.StateMark) {
+	c.On.Installed.Add(func(p *cluster.Process, _ core.IndexedHash) {
 		for _, w := range cl.Watchers {
 			if w.Stream != nil && w.Stream.Res == p {
 				w.Stream.markUnsure()
@@ -164,17 +164,17 @@ type processState struct {
 
 func stateOf(p *cluster.Process) *processState { return cluster.Local[processState](p) }
 
-// CloseDoor gracefully shuts down a stopped member's client API server: every call gets a response.
-func (cl *Clients) CloseDoor(p *cluster.Process, done func()) {
+// StopServing gracefully shuts down a stopped member's client API server: every call gets a response.
+func (cl *Clients) StopServing(p *cluster.Process, done func()) {
 	stateOf(p).runtime.Close()
-	p.Seat.Process = nil
-	p.Seat.Stopping = false
-	p.Seat.Host.Leave()
+	p.Replica.Process = nil
+	p.Replica.Stopping = false
+	p.Replica.Host.Exit()
 	cl.transport.drain(p, done)
 }
 
-// Holds describes a resource that a member has leaked, or returns "".
-func Holds(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
+// LeakedResource describes a resource that a member has leaked, or returns "".
+func LeakedResource(p *cluster.Process) string { return stateOf(p).runtime.describeLeaks() }
 
 // API returns the client API server of a process.
 func API(p *cluster.Process) *frontend.Server { return stateOf(p).runtime.api }
@@ -212,15 +212,15 @@ func (cl *Clients) Idle() bool {
 }
 
 // Ended reports whether clients must start no new work, outside the fault and steady-state phases.
-func (cl *Clients) Ended() bool { return cl.Healed && !cl.Calm.On }
+func (cl *Clients) Ended() bool { return cl.Healed && !cl.FaultFree.On }
 
 // HistoryFull reports whether the workload has used up its requests. Failed ones count only against
 // a much larger limit, which ends a run whose cluster is mostly down.
 func (cl *Clients) HistoryFull() bool {
-	if cl.Calm.On {
-		return len(cl.History) >= cl.Calm.OpsMost
+	if cl.FaultFree.On {
+		return len(cl.History) >= cl.FaultFree.MaxOps
 	}
-	return cl.succeeded >= cl.Setup.OpsMost || cl.sent >= 4*cl.Setup.OpsMost
+	return cl.succeeded >= cl.Setup.MaxOps || cl.sent >= 4*cl.Setup.MaxOps
 }
 
 // Settling reports whether the members must converge on one state and the newest format version. No
@@ -251,7 +251,7 @@ func (cl *Clients) Waiting() (s linearizability.Subject) {
 // Positions describes each member's progress and each waiting client, for a run that does not
 // settle.
 func (cl *Clients) Positions() (text string) {
-	for _, s := range cl.Seats {
+	for _, s := range cl.Replicas {
 		if s.Process == nil {
 			text += s.Name + " is down; "
 			continue
@@ -288,8 +288,8 @@ func (cl *Clients) Positions() (text string) {
 
 // checkValueError reports whether err is about an unreadable value. If the member's values are
 // undamaged, it fails the run.
-func (cl *Clients) checkValueError(s *cluster.Seat, err error) bool {
-	var valueErr *statemachine.ValueError
+func (cl *Clients) checkValueError(s *cluster.Replica, err error) bool {
+	var valueErr *store.ValueError
 	if !errors.As(err, &valueErr) {
 		return false
 	}

@@ -8,76 +8,76 @@ import (
 
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Connection is a client's route to the members. It delays and loses messages. It carries calls,
 // which end with their reply, and streams, which stay open.
 type Connection struct {
-	Run    *Clients
-	ID     int           // the client's number
-	Chance *prng.Source  // its random number generator
-	At     *cluster.Seat // the current endpoint
-	Who    *identity     // the user that it authenticates as; nil: none
-	Part   string        // the sim.Part that added it, if any
-	Told   *plan.Event   // the plan's event for the next call, or nil
+	Run     *Clients
+	ID      int              // the client's number
+	Rand    *prng.Source     // its random number generator
+	At      *cluster.Replica // the current endpoint
+	Who     *identity        // the user that it authenticates as; nil: none
+	Part    string           // the sim.Part that added it, if any
+	Planned *plan.Event      // the plan's event for the next call, or nil
 	// Address is the client's address as members see it. Quits is the permille of its calls that it
 	// cancels at a random step, with Setup.Rough.
 	Address string
 	Quits   int
 	// StallsFor is the longest that the client leaves a response unread.
 	StallsFor time.Duration
-	// MinPatience is the minimum timeout of a call.
-	MinPatience time.Duration
+	// MinTimeout is the minimum timeout of a call.
+	MinTimeout time.Duration
 	// Retries marks a client that identifies as clientv3, which an unhealthy member redirects.
 	// WatchRequiresLeader makes its watches require a leader.
 	Retries, WatchRequiresLeader bool
 }
 
-// Move picks a random endpoint, possibly the same.
-func (c *Connection) Move() { c.At = c.Run.PickMember(c.Chance) }
+// SwitchEndpoint picks a random endpoint, possibly the same.
+func (c *Connection) SwitchEndpoint() { c.At = c.Run.PickMember(c.Rand) }
 
 // PickMember draws an endpoint from all members, or from the first Setup.Asked.
-func (cl *Clients) PickMember(rng *prng.Source) *cluster.Seat {
-	n := rng.Intn(len(cl.Seats))
+func (cl *Clients) PickMember(rng *prng.Source) *cluster.Replica {
+	n := rng.Intn(len(cl.Replicas))
 	if cl.Setup.Asked > 0 {
 		n %= cl.Setup.Asked
-		for range cl.Seats { // all known endpoints may stay down
-			if !cl.Seats[n].Absent && !cl.Seats[n].Closed {
+		for range cl.Replicas { // all known endpoints may stay down
+			if !cl.Replicas[n].Absent && !cl.Replicas[n].Closed {
 				break
 			}
-			n = (n + 1) % len(cl.Seats)
+			n = (n + 1) % len(cl.Replicas)
 		}
 	}
-	for range cl.Seats {
-		if s := cl.Seats[n]; !s.Gone && !(cl.MembersChange() && (s.Removed || s.Learner)) {
+	for range cl.Replicas {
+		if s := cl.Replicas[n]; !s.Gone && !(cl.MembersChange() && (s.Removed || s.Learner)) {
 			break
 		}
-		n = (n + 1) % len(cl.Seats)
+		n = (n + 1) % len(cl.Replicas)
 	}
-	if cl.Healed && cl.Seats[n].Absent { // clients learn to avoid a member that stays away
+	if cl.Healed && cl.Replicas[n].Absent { // clients learn to avoid a member that stays away
 		if voters := slices.DeleteFunc(cl.Voters(), isAbsent); len(voters) > 0 {
 			return voters[n%len(voters)]
 		}
 	}
-	return cl.Seats[n]
+	return cl.Replicas[n]
 }
 
-func isAbsent(s *cluster.Seat) bool { return s.Absent }
+func isAbsent(s *cluster.Replica) bool { return s.Absent }
 
 // Delay draws the latency of a message.
 func (c *Connection) Delay() time.Duration {
 	fair := &c.Run.Setup.Fair
-	return c.Chance.Duration(fair.DelayLeast, fair.DelayMost)
+	return c.Rand.Duration(fair.MinDelay, fair.MaxDelay)
 }
 
 // drawLoss draws whether a message is lost. None is once the faults are healed.
 func (c *Connection) drawLoss() bool {
-	lost := c.Chance.Permille(c.Run.Setup.ClientLoss)
+	lost := c.Rand.Permille(c.Run.Setup.ClientLoss)
 	return lost && !c.Run.Healed
 }
 
@@ -95,7 +95,7 @@ type Reply struct {
 // Call is one RPC, from the client to a member and back.
 type Call struct {
 	conn *Connection
-	To   *cluster.Seat
+	To   *cluster.Replica
 	// start runs in a turn of the member. Answer follows, unless the member exits.
 	start func(*Call)
 	// Over is called once with the outcome, and is nil afterwards.
@@ -108,15 +108,15 @@ type Call struct {
 	// waitsForClients exempts the call from latency bounds, as it waits for other clients.
 	waitsForClients bool
 	lock            *locks.Record // nil except for Lock and Campaign
-	// Hasty marks a call whose timeout is too short to expect a response.
-	Hasty bool
+	// ShortTimeout marks a call whose timeout is too short to expect a response.
+	ShortTimeout bool
 	// Hears, unless nil, is called with each response message as the member sends it.
 	Hears func(proto.Message)
 	// onCancel, unless nil, is called when the member learns that the client has gone.
 	onCancel         func()
-	startedAt        int64         // when the timeout began
-	startIncarnation uint32        // of the member, at that time
-	minHeader        replicas.Told // lower bounds for the response header
+	startedAt        int64                // when the timeout began
+	startIncarnation uint32               // of the member, at that time
+	minHeader        replicas.HeaderFloor // lower bounds for the response header
 
 	// There and Back delay the request and the reply. LostThere and lostBack drop them.
 	There, Back         time.Duration
@@ -134,16 +134,16 @@ type Call struct {
 	abandonedAt int64
 }
 
-// Ended implements node.Patience. The member sees at once that the client gave up, as with a
+// Ended implements core.Cancellation. The member sees at once that the client gave up, as with a
 // deadline.
 func (c *Call) Ended() error {
 	if c.abandonedAt != 0 {
-		return call.ErrClientLate
+		return call.ErrClientDeadline
 	}
 	return nil
 }
 
-// TimeLeft implements call.Timed.
+// TimeLeft implements call.Deadliner.
 func (c *Call) TimeLeft() time.Duration {
 	return max(c.timeout-time.Duration(c.conn.Run.Now()-c.startedAt), 1)
 }
@@ -151,24 +151,24 @@ func (c *Call) TimeLeft() time.Duration {
 // NewCall prepares a call without sending it. The timeout starts now.
 func (c *Connection) NewCall(timeout time.Duration, start func(*Call), done func(Reply)) *Call {
 	rpc := &Call{conn: c, To: c.At, start: start, Over: done, startedAt: c.Run.Now(), startIncarnation: c.At.Host.Epoch()}
-	rpc.minHeader = c.Run.Checks.Headers.Ask(uint64(c.At.Peer.ID), uint64(rpc.startIncarnation))
+	rpc.minHeader = c.Run.Checks.Headers.Floor(uint64(c.At.Peer.ID), uint64(rpc.startIncarnation))
 	rpc.There, rpc.Back = c.Delay(), c.Delay()
 	rpc.LostThere, rpc.lostBack = c.drawLoss(), c.drawLoss()
-	rpc.timeout = c.Run.Calm.extendTimeout(c.Run.Now(), max(timeout, c.MinPatience))
-	c.Run.World.After(rpc.timeout, world.Client, rpc.GiveUp)
+	rpc.timeout = c.Run.FaultFree.extendTimeout(c.Run.Now(), max(timeout, c.MinTimeout))
+	c.Run.World.After(rpc.timeout, world.Client, rpc.Cancel)
 	return rpc
 }
 
-// SetOut sends the call to its member.
-func (c *Call) SetOut() {
+// Dispatch sends the call to its member.
+func (c *Call) Dispatch() {
 	if !c.conn.Run.transport.trySend(c) {
-		c.Travel(c.Arrive, c.Refuse)
+		c.Deliver(c.Arrive, c.Refuse)
 	}
 }
 
-// Travel schedules the request's arrival in a turn of the member, or refuse if the member is down
+// Deliver schedules the request's arrival in a turn of the member, or refuse if the member is down
 // then.
-func (c *Call) Travel(onArrival, refuse func()) {
+func (c *Call) Deliver(onArrival, refuse func()) {
 	if !c.LostThere {
 		c.To.Host.Visit(c.There, world.Request, onArrival, refuse)
 	}
@@ -192,10 +192,10 @@ func (c *Call) Open(path string, caller call.Caller) *Link {
 	l := c.conn.Link(c.To.Process, path, caller)
 	c.Link = l
 	l.deadline = c
-	l.Quit = c.GiveUp
+	l.Quit = c.Cancel
 	l.clientPresent = func() bool { return c.Over != nil }
 	if rt := l.runtime; c.lock != nil {
-		l.lock = &lockWait{record: c.lock, excusedAt: rt.runTime}
+		l.lock = &lockWait{record: c.lock, exemptAt: rt.runTime}
 		rt.lockWaits = append(rt.lockWaits, l)
 	}
 	if c.wire != nil && c.wire.renewals == nil {
@@ -221,7 +221,7 @@ func (c *Call) Answer(value any) {
 	if err, failed := value.(error); failed {
 		r.checkValueError(c.To, err)
 	}
-	reply := Reply{Value: value, Got: true, incarnation: c.Epoch, Entry: c.appliedIndex, diskStalled: r.Calm.On && m.Status().Stalled}
+	reply := Reply{Value: value, Got: true, incarnation: c.Epoch, Entry: c.appliedIndex, diskStalled: r.FaultFree.On && m.Status().Stalled}
 	switch {
 	case c.wire != nil:
 		c.wire.respond(reply)
@@ -254,8 +254,8 @@ func (c *Call) sendReply(reply Reply) {
 	c.conn.Run.World.After(c.Back, world.Answer, func() { c.End(reply) })
 }
 
-// GiveUp cancels the call, as on a timeout.
-func (c *Call) GiveUp() {
+// Cancel cancels the call, as on a timeout.
+func (c *Call) Cancel() {
 	if c.Epoch != 0 && c.abandonedAt == 0 {
 		c.abandonedAt = c.conn.Run.Now()
 	}
@@ -279,7 +279,7 @@ func (c *Call) End(reply Reply) {
 // Stream is a streaming call to one process of a member. Each direction preserves order.
 type Stream struct {
 	conn           *Connection
-	To             *cluster.Seat
+	To             *cluster.Replica
 	Res            *cluster.Process // the process that serves the stream
 	lastRequestAt  time.Duration    // arrival time at the member
 	lastResponseAt time.Duration    // arrival time at the client
@@ -306,8 +306,8 @@ func (s *Stream) AsBytes(path string, cred credential) {
 // processAlive reports whether the stream's process still runs.
 func (s *Stream) processAlive() bool { return s.To.Process == s.Res }
 
-// Stands reports whether the stream's process runs, and the client has not seen the stream end.
-func (s *Stream) Stands() bool {
+// IsLive reports whether the stream's process runs, and the client has not seen the stream end.
+func (s *Stream) IsLive() bool {
 	return s.processAlive() && !s.closedByServer && (s.wire == nil || !s.wire.clientClosed)
 }
 
@@ -336,7 +336,7 @@ func (s *Stream) handleRequest(r proto.Message) {
 	}
 	if s.link == nil {
 		s.link = s.Open()
-		s.link.clientPresent = func() bool { return !s.closedByClient && s.Stands() }
+		s.link.clientPresent = func() bool { return !s.closedByClient && s.IsLive() }
 		if s.wire != nil {
 			s.wire.attach(s.link)
 		}
@@ -369,7 +369,7 @@ func (s *Stream) HangUp() {
 
 // Settled reports whether the stream is open and idle.
 func (s *Stream) Settled() bool {
-	return s.Stands() && s.inFlight == 0 && (s.link == nil || s.link.idle())
+	return s.IsLive() && s.inFlight == 0 && (s.link == nil || s.link.idle())
 }
 
 // runInTurn schedules fn in a turn of the member, unless its process exits first.
@@ -404,14 +404,14 @@ func (s *Stream) nextArrival(last, d time.Duration) time.Duration {
 	return max(last, s.conn.Run.World.Now()+d)
 }
 
-// Look schedules the client's next poll of the stream.
-func (s *Stream) Look(done func()) {
-	s.conn.Run.World.After(s.conn.Chance.Duration(10*time.Millisecond, 500*time.Millisecond), world.Client, done)
+// Poll schedules the client's next poll of the stream.
+func (s *Stream) Poll(done func()) {
+	s.conn.Run.World.After(s.conn.Rand.Duration(10*time.Millisecond, 500*time.Millisecond), world.Client, done)
 }
 
 // IsOpen reports whether a member accepts clients. A joining member does once its own state lists
 // it.
-func IsOpen(s *cluster.Seat) bool {
+func IsOpen(s *cluster.Replica) bool {
 	if s.Closed {
 		return false
 	}
@@ -425,8 +425,8 @@ func IsOpen(s *cluster.Seat) bool {
 }
 
 // Serves reports whether the member accepts streams. Learners do not.
-func Serves(s *cluster.Seat) bool { return IsOpen(s) && !s.Process.Member.Status().Learner }
+func Serves(s *cluster.Replica) bool { return IsOpen(s) && !s.Process.Member.Status().Learner }
 
-// Deserted reports whether clients avoid a removed member, which may keep running with stale state
+// ClientsAvoid reports whether clients avoid a removed member, which may keep running with stale state
 // if it never learns of its removal. In the fault phase they still call it.
-func Deserted(s *cluster.Seat) bool { return s.Cluster.Healed && s.Removed }
+func ClientsAvoid(s *cluster.Replica) bool { return s.Cluster.Healed && s.Removed }

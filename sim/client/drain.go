@@ -4,8 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -17,7 +18,7 @@ var markDrained = mark.Rare("a call succeeds while its member drains")
 // Drain lets a process finish its unary calls, as netio/server does, and then calls stop in a turn.
 func (cl *Clients) Drain(p *cluster.Process, stop func()) {
 	if !cl.Setup.Drains {
-		p.Seat.Host.Do(0, world.Fault, stop)
+		p.Replica.Host.Do(0, world.Fault, stop)
 		return
 	}
 	rt, deadline := stateOf(p).runtime, cl.World.Now()+node.DrainTimeout
@@ -31,7 +32,7 @@ func (cl *Clients) Drain(p *cluster.Process, stop func()) {
 		rt.drained = true
 		stop()
 	}
-	p.Seat.Host.Do(0, world.Fault, func() {
+	p.Replica.Host.Do(0, world.Fault, func() {
 		rt.draining = true
 		rt.PrepareStop()
 		rt.api.Drain()
@@ -47,10 +48,10 @@ func (l *Link) checkDrain(err error) {
 	}
 	markDrained.HitIf(err == nil)
 	switch p := rt.process; {
-	case p.Failed || p.Seat.Removed:
+	case p.Failed || p.Replica.Removed:
 	case l.lock != nil:
 		l.checkLeftQueue(err)
-	case errors.Is(err, node.ErrStopped):
+	case errors.Is(err, core.ErrStopped):
 		rt.fail(l, invariantDrain, "it ended with: %v", err)
 	}
 }

@@ -10,12 +10,12 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 )
 
 // observeReply records the outcome of any call, and checks its response header.
 func (cl *Clients) observeReply(call *Call, reply Reply) {
-	cl.Calm.recordReply(call, reply, cl.Now())
+	cl.FaultFree.recordReply(call, reply, cl.Now())
 	response, _ := reply.Value.(proto.Message)
 	err, _ := reply.Value.(error)
 	if a, ok := reply.Value.(Answer); ok {
@@ -24,10 +24,10 @@ func (cl *Clients) observeReply(call *Call, reply Reply) {
 	call.conn.Who.Heard(err)
 	if header := HeaderOf(response); header != nil {
 		member := uint64(call.To.Peer.ID)
-		v := cl.Checks.Headers.Answer(member, uint64(reply.incarnation), header, call.minHeader, replicas.Kind{SameRun: reply.incarnation == call.startIncarnation, Led: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
+		v := cl.Checks.Headers.Check(member, uint64(reply.incarnation), header, call.minHeader, replicas.ResponseKind{SameProcess: reply.incarnation == call.startIncarnation, NeedsLeader: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
 		if v != nil {
-			v.Story += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.Clock(call.startedAt), story.Text{Message: response})
-			cl.Violated(v.About(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(call.startedAt)}))
+			v.Message += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.FormatTime(call.startedAt), story.Text{Message: response})
+			cl.Violated(v.WithSubject(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(call.startedAt)}))
 		}
 	}
 }

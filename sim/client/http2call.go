@@ -10,9 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/frontend"
-	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/sim/setup"
 )
 
@@ -54,7 +53,7 @@ type http2Transport struct {
 	run             *Clients
 	conns           []*http2Conn // open on the client's side
 	dialed          int          // connections created so far
-	serverConfig    rpc.Config
+	serverConfig    frontend.Config
 	maxRequestBytes int64 // largest request so far
 	// streams holds every stream by number, and renewals the open keep-alive streams.
 	streams  []*http2Stream
@@ -64,14 +63,14 @@ type http2Transport struct {
 }
 
 func newHTTP2Transport(cl *Clients) *http2Transport {
-	if cl.Setup.Posts.Lines == 0 {
+	if cl.Setup.HTTP2Calls.Lines == 0 {
 		return nil
 	}
-	t := &http2Transport{run: cl, serverConfig: cl.Setup.Posts.Server}
+	t := &http2Transport{run: cl, serverConfig: cl.Setup.HTTP2Calls.Server}
 	t.serverConfig.MaxMessage = cmp.Or(t.serverConfig.MaxMessage, 8<<20)
 	t.serverConfig.Find = frontend.Find
 	// As in production, the initial window is the size limit of a small call.
-	t.serverConfig.InitialWindow = cl.Setup.Limits.LargeAnswer / 2
+	t.serverConfig.InitialWindow = cl.Setup.Limits.LargeResponseBytes / 2
 	return t
 }
 
@@ -82,7 +81,7 @@ func (t *http2Transport) trySend(call *Call) bool {
 	}
 	c := &http2Call{Call: call}
 	call.wire = c
-	t.run.Counts.Posts++
+	t.run.Counts.HTTP2Calls++
 	if call.request.path == KeepAlivePath {
 		t.sendRenewal(c)
 	} else {
@@ -171,7 +170,7 @@ func (c *http2Call) handleGiveUp() {
 		return
 	}
 	stream, waited := c.stream, c.conn.Run.World.Now()-c.repliedAt
-	if !stream.clientClosed && c.reply != nil && waited > stream.conn.maxDeliveryTime() && c.To.Host.Calm() > waited {
+	if !stream.clientClosed && c.reply != nil && waited > stream.conn.maxDeliveryTime() && c.To.Host.FaultFree() > waited {
 		stream.fail("the member responded %v ago, but nothing has arrived", waited)
 	}
 	stream.cancel()
@@ -179,5 +178,5 @@ func (c *http2Call) handleGiveUp() {
 
 // deadlinePassed reports whether the call may have timed out by the member's clock, which drifts.
 func (c *http2Call) deadlinePassed() bool {
-	return time.Duration(c.conn.Run.Now()-c.startedAt) >= c.timeout-c.timeout*setup.DriftMost/1_000_000-time.Millisecond
+	return time.Duration(c.conn.Run.Now()-c.startedAt) >= c.timeout-c.timeout*setup.MaxDrift/1_000_000-time.Millisecond
 }

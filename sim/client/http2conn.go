@@ -9,15 +9,14 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/frontend"
-	"github.com/detcd/detcd/node/http2"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/node/api/http2"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/rpc"
+	"github.com/detcd/detcd/sim/client/rpcclient"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/rpcclient"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // http2Conn is a connection that several clients share to one member. Its bytes arrive delayed and
@@ -25,7 +24,7 @@ import (
 type http2Conn struct {
 	transport *http2Transport
 	slot      int // index among the connections to the member
-	to        *cluster.Seat
+	to        *cluster.Replica
 	rng       *prng.Source
 
 	client *rpcclient.Client
@@ -38,8 +37,8 @@ type http2Conn struct {
 	// The member's side. process is nil until one accepts the connection.
 	process *cluster.Process
 	front   *frontend.Conn
-	server  *rpc.Conn // front.RPC
-	refused bool      // no process reads the connection
+	server  *frontend.RPCConn // front.RPC
+	refused bool              // no process reads the connection
 	batch   frontend.Batch
 	tasks   []frontend.Task
 	reading bool
@@ -52,9 +51,9 @@ type http2Conn struct {
 }
 
 // connFor returns a client's connection to a member, and dials one if needed.
-func (t *http2Transport) connFor(c *Connection, to *cluster.Seat) *http2Conn {
+func (t *http2Transport) connFor(c *Connection, to *cluster.Replica) *http2Conn {
 	conn := t.findOrDial(c, to)
-	if t.run.Calm.On {
+	if t.run.FaultFree.On {
 		conn.client.SetWindow(steadyWindow)
 	}
 	return conn
@@ -104,11 +103,11 @@ func (cl *Clients) SetWindows(bytes int) {
 	}
 }
 
-func (t *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn {
+func (t *http2Transport) findOrDial(c *Connection, to *cluster.Replica) *http2Conn {
 	r := t.run
-	number := c.ID % r.Setup.Posts.Lines
+	number := c.ID % r.Setup.HTTP2Calls.Lines
 	for _, conn := range slices.Clone(t.conns) {
-		if conn.to != to || conn.slot != number || conn.client.Closes() {
+		if conn.to != to || conn.slot != number || conn.client.GotGoAway() {
 			continue
 		}
 		if r.Healed && conn.process != nil && conn.process != conn.to.Process && conn.onDrained == nil {
@@ -117,7 +116,7 @@ func (t *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn 
 		}
 		return conn
 	}
-	config := r.Setup.Posts.Client
+	config := r.Setup.HTTP2Calls.Client
 	config.LeaveOpen = config.EndApart && t.dialed%2 == 1
 	config.Forms *= uint64(t.dialed + 1)
 	conn := &http2Conn{transport: t, slot: number, to: to, rng: r.World.Stream("wire " + strconv.Itoa(t.dialed)), client: rpcclient.New(config)}
@@ -128,7 +127,7 @@ func (t *http2Transport) findOrDial(c *Connection, to *cluster.Seat) *http2Conn 
 
 // breakSoon breaks the connection after a short delay.
 func (c *http2Conn) breakSoon() {
-	c.transport.run.World.After(c.rng.Duration(0, 3*c.transport.run.Setup.Fair.DelayMost), world.Client, c.disconnect)
+	c.transport.run.World.After(c.rng.Duration(0, 3*c.transport.run.Setup.Fair.MaxDelay), world.Client, c.disconnect)
 }
 
 // disconnect closes the client's side. Calls in flight have an unknown outcome.
@@ -142,7 +141,7 @@ func (c *http2Conn) closeWith(reply Reply) {
 	c.transport.conns = slices.DeleteFunc(c.transport.conns, func(o *http2Conn) bool { return o == c })
 	for _, stream := range slices.Clone(c.streams) {
 		if reply.Lost && stream.call != nil {
-			c.transport.run.Counts.PostsLost++
+			c.transport.run.Counts.HTTP2CallsLost++
 		}
 		stream.closeClient(reply)
 	}
@@ -164,10 +163,10 @@ func (c *http2Conn) transmit(b []byte, last *time.Duration, deliver func(after t
 	r := c.transport.run
 	for len(b) > 0 {
 		n := len(b)
-		if c.rng.Permille(r.Setup.Posts.Cut) {
+		if c.rng.Permille(r.Setup.HTTP2Calls.Cut) {
 			n = 1 + c.rng.Intn(n)
 		}
-		*last = max(*last, r.World.Now()+c.rng.Duration(r.Setup.Fair.DelayLeast, r.Setup.Fair.DelayMost))
+		*last = max(*last, r.World.Now()+c.rng.Duration(r.Setup.Fair.MinDelay, r.Setup.Fair.MaxDelay))
 		deliver(*last-r.World.Now(), b[:n:n], n == len(b))
 		b = b[n:]
 	}
@@ -195,7 +194,7 @@ func (c *http2Conn) refuse() {
 	}
 	c.refused = true
 	reply := Reply{Refused: c.process == nil, Lost: c.process != nil}
-	c.transport.run.World.After(c.rng.Duration(c.transport.run.Setup.Fair.DelayLeast, c.transport.run.Setup.Fair.DelayMost), world.Answer, func() { c.closeWith(reply) })
+	c.transport.run.World.After(c.rng.Duration(c.transport.run.Setup.Fair.MinDelay, c.transport.run.Setup.Fair.MaxDelay), world.Answer, func() { c.closeWith(reply) })
 }
 
 // deliverToServer passes bytes to the member. It runs in a turn.
@@ -236,8 +235,8 @@ func (c *http2Conn) read(b []byte) {
 	c.armTimer()
 }
 
-// Soon implements frontend.Transport, like the methods below.
-func (c *http2Conn) Soon(t frontend.Task, _ bool) {
+// Schedule implements frontend.Transport, like the methods below.
+func (c *http2Conn) Schedule(t frontend.Task, _ bool) {
 	c.tasks = append(c.tasks, t)
 	if !c.reading {
 		c.runInTurn(c.runTasks)
@@ -268,7 +267,7 @@ func (c *http2Conn) runInTurn(fn func()) {
 }
 
 func (c *http2Conn) fail(format string, args ...any) {
-	c.transport.run.Fail(&cluster.Failure{Promise: invariantDelivery, Story: "connection to " + c.to.Name + ": " + fmt.Sprintf(format, args...)})
+	c.transport.run.Fail(&cluster.Failure{Invariant: invariantDelivery, Message: "connection to " + c.to.Name + ": " + fmt.Sprintf(format, args...)})
 }
 
 // armTimer schedules a read for the server's next deadline.
@@ -312,7 +311,7 @@ func (c *http2Conn) Flush() {
 	c.buffer = nil
 	c.writing = true
 	// With a tiny output buffer, waiting for each delivery would allow only a few KB/s.
-	buffered := c.transport.run.Calm.On && c.transport.serverConfig.MaxOutput > 0 && c.transport.serverConfig.MaxOutput < steadyWindow/16
+	buffered := c.transport.run.FaultFree.On && c.transport.serverConfig.MaxOutput > 0 && c.transport.serverConfig.MaxOutput < steadyWindow/16
 	if buffered {
 		c.transport.run.World.After(time.Duration(len(out))*steadyByteTime, world.Answer, func() {
 			c.writing = false
@@ -385,12 +384,12 @@ func (t *http2Transport) drain(process *cluster.Process, done func()) {
 }
 
 // handleRestart cuts the connections that a member's previous process was still draining.
-func (t *http2Transport) handleRestart(seat *cluster.Seat) {
+func (t *http2Transport) handleRestart(replica *cluster.Replica) {
 	if t == nil {
 		return
 	}
 	for _, conn := range slices.Clone(t.conns) {
-		if conn.to == seat && conn.onDrained != nil {
+		if conn.to == replica && conn.onDrained != nil {
 			conn.disconnect()
 		}
 	}
@@ -416,7 +415,7 @@ func (c *http2Conn) drain(onDrained func()) {
 
 // finishShutdown closes a connection after a graceful shutdown. No unary call may be left.
 func (c *http2Conn) finishShutdown() {
-	c.transport.run.Counts.Goodbyes++
+	c.transport.run.Counts.GoAways++
 	for _, stream := range c.streams {
 		if stream.method.Unary {
 			stream.fail("no response before the graceful shutdown")
@@ -428,7 +427,7 @@ func (c *http2Conn) finishShutdown() {
 // maxDeliveryTime bounds how long a healthy member's responses are in flight. All streams may
 // interleave, and the windows may be small.
 func (c *http2Conn) maxDeliveryTime() time.Duration {
-	window, bytes := c.transport.run.Setup.Posts.Client.Window, 0
+	window, bytes := c.transport.run.Setup.HTTP2Calls.Client.Window, 0
 	if window == 0 {
 		window = 1 << 14
 	}
@@ -438,7 +437,7 @@ func (c *http2Conn) maxDeliveryTime() time.Duration {
 		}
 	}
 	trips := (2 + len(c.streams)) * (10 + 8*bytes/window)
-	return time.Second/2 + time.Duration(trips)*c.transport.run.Setup.Fair.DelayMost
+	return time.Second/2 + time.Duration(trips)*c.transport.run.Setup.Fair.MaxDelay
 }
 
 const (
@@ -447,9 +446,9 @@ const (
 	initialConnWindow = 1<<16 - 1 // HTTP/2's default
 )
 
-// RestConnections waits until no call is in flight. Then no connection may hold state of a call,
-// and both sides must agree exactly on the windows.
-func (cl *Clients) RestConnections() {
+// CheckIdleConnections waits until no call is in flight. Then no connection may hold state of a
+// call, and both sides must agree exactly on the windows.
+func (cl *Clients) CheckIdleConnections() {
 	t := cl.transport
 	if t == nil {
 		return
@@ -460,7 +459,7 @@ func (cl *Clients) RestConnections() {
 		return problem == ""
 	}
 	if !t.run.Advance(t.run.World.Now()+quiesceTimeout, quiescent) && problem != "" {
-		t.run.Fail(&cluster.Failure{Promise: "when all is calm, nothing is left of a call on its connection", Story: problem})
+		t.run.Fail(&cluster.Failure{Invariant: "without faults, nothing is left of a call on its connection", Message: problem})
 	}
 }
 
@@ -470,7 +469,7 @@ func (t *http2Transport) describeLeftovers() string {
 		if conn.process == nil || conn.process != conn.to.Process {
 			continue
 		}
-		open, calls, sendWindow := conn.server.Open(), 0, conn.client.Room()
+		open, calls, sendWindow := conn.server.Open(), 0, conn.client.SendWindow()
 		for _, stream := range conn.streams {
 			if stream.stream != nil && (!stream.method.Unary || stream.call.waitsForClients) {
 				open-- // it may stay open
@@ -482,9 +481,9 @@ func (t *http2Transport) describeLeftovers() string {
 			return fmt.Sprintf("a connection to %s: %d calls pending, %d streams open, %d bytes unwritten, client send window %d",
 				conn.to.Name, calls, open, conn.server.Pending(), sendWindow)
 		}
-		if in, held, out := conn.server.Windows(); in != sendWindow || held != 0 || out != conn.client.Left() {
+		if in, held, out := conn.server.Windows(); in != sendWindow || held != 0 || out != conn.client.ReceiveWindow() {
 			return fmt.Sprintf("a connection to %s: the server has receive window %d, %d bytes unconsumed and send window %d; the client expects %d, 0 and %d",
-				conn.to.Name, in, held, out, sendWindow, conn.client.Left())
+				conn.to.Name, in, held, out, sendWindow, conn.client.ReceiveWindow())
 		}
 	}
 	return ""

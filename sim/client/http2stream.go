@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/node/frontend"
+	"github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/sim/client/rpcclient"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/rpcclient"
 )
 
 // http2Stream is one gRPC call over HTTP/2, with any number of messages in each direction. Sent
@@ -61,7 +61,7 @@ type trailer struct {
 // streamField is the header field that carries a stream's index in http2Transport.streams.
 const streamField = "simulated-stream"
 
-func (t *http2Transport) openStream(c *Connection, to *cluster.Seat, request *rpcRequest) *http2Stream {
+func (t *http2Transport) openStream(c *Connection, to *cluster.Replica, request *rpcRequest) *http2Stream {
 	stream := &http2Stream{conn: t.connFor(c, to), name: strconv.Itoa(len(t.streams)), method: frontend.Lookup(request.path), request: request}
 	t.streams = append(t.streams, stream)
 	if !stream.method.Unary {
@@ -92,9 +92,9 @@ func (h *http2Stream) sendRequest(message []byte, onArrival func()) {
 		fields := append(h.headerFields(), hpack.HeaderField{Name: "grpc-timeout", Value: timeout})
 		h.id = client.Call(h.method.Path, fields, message)
 	} else {
-		client.Say(h.id, message)
-		if h.method.Single {
-			client.SaidAll(h.id)
+		client.Send(h.id, message)
+		if h.method.SingleRequest {
+			client.CloseSend(h.id)
 		}
 	}
 	h.conn.flushClient()
@@ -102,7 +102,7 @@ func (h *http2Stream) sendRequest(message []byte, onArrival func()) {
 
 // closeSend half-closes the stream.
 func (h *http2Stream) closeSend() {
-	h.conn.client.SaidAll(h.id)
+	h.conn.client.CloseSend(h.id)
 	h.conn.flushClient()
 }
 
@@ -110,7 +110,7 @@ func (h *http2Stream) closeSend() {
 func (h *http2Stream) cancel() {
 	if !h.clientClosed {
 		h.clientClosed = true
-		h.conn.client.GiveUp(h.id)
+		h.conn.client.Cancel(h.id)
 		h.conn.dropStream(h)
 		h.conn.flushClient()
 	}
@@ -130,7 +130,7 @@ func (h *http2Stream) closeClient(r Reply) {
 }
 
 // handleAnswer checks and delivers a message or status that the client has received.
-func (h *http2Stream) handleAnswer(a rpcclient.Answer) {
+func (h *http2Stream) handleAnswer(a rpcclient.Response) {
 	reset := a.Refused || a.Reset
 	if a.More || h.method.Unary && !reset && len(h.toClient) > 0 {
 		if len(h.toClient) == 0 || !bytes.Equal(a.Message, h.toClient[0].bytes) {
@@ -185,7 +185,7 @@ func (h *http2Stream) accept(conn *http2Conn, s *frontend.Stream) {
 }
 
 // Wake implements frontend.Waker.
-func (h *http2Stream) Wake() { h.conn.Soon(h, true) }
+func (h *http2Stream) Wake() { h.conn.Schedule(h, true) }
 
 // Run passes the stream's requests and events to its call. It runs in a turn.
 func (h *http2Stream) Run() {
@@ -254,7 +254,7 @@ func (h *http2Stream) flush() {
 		if !h.blocked {
 			message := h.unsent[0]
 			h.unsent, h.toClient = h.unsent[1:], append(h.toClient, message)
-			_ = h.stream.Send(frontend.Whole(mem.BufferSlice{mem.SliceBuffer(message.bytes)}))
+			_ = h.stream.Send(frontend.Buffered(mem.BufferSlice{mem.SliceBuffer(message.bytes)}))
 		}
 		progress, _ = h.stream.Push() // neither fails for a small message in memory
 		h.blocked = progress != port.Sent

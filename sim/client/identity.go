@@ -15,12 +15,12 @@ import (
 	"github.com/detcd/detcd/linearizability/access"
 	"github.com/detcd/detcd/linearizability/model"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/token"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/token"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Passwords lists all passwords that users can have.
@@ -48,7 +48,7 @@ type identity struct {
 	loginPending bool
 	loginFailed  bool
 	// unavailable is the member that failed the last login as unavailable, or nil.
-	unavailable *cluster.Seat
+	unavailable *cluster.Replica
 }
 
 // credential is a token and the caller that it identifies.
@@ -104,12 +104,12 @@ func (c credential) recordUse(cl *Clients) {
 // knows only the uses that it has seen.
 func (cl *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
 	issuedAt, known := cl.firstLogin[caller]
-	expired := known && (at-issuedAt > int64(cl.Setup.TokenTTL-tokenSlack) || issuedAt <= cl.Refounded)
+	expired := known && (at-issuedAt > int64(cl.Setup.TokenTTL-tokenSlack) || issuedAt <= cl.NewClusterAt)
 	return verdict.ExpiredToken.If(&cl.Counts, expired || caller.Revision == 0 && caller.User != "")
 }
 
-// Introduce logs a client in, in runs with users, so that its next request is authenticated.
-func (cl *Clients) Introduce(c *Client) bool {
+// LogIn logs a client in, in runs with users, so that its next request is authenticated.
+func (cl *Clients) LogIn(c *Client) bool {
 	if !cl.Setup.Users {
 		return true
 	}
@@ -151,7 +151,7 @@ func (i *identity) login() {
 		i.loginClient = r.addAnonymous()
 	}
 	c := i.loginClient
-	c.Move()
+	c.SwitchEndpoint()
 	if r.Healed && c.At == i.unavailable {
 		// A faulty leader may never reach this member. A real client logs in at the member that it
 		// calls, so this one must not keep the clients of the others from being served.
@@ -204,19 +204,19 @@ var _ call.Secrets = fakeSecrets{}
 
 // Hash implements call.Secrets.
 func (fakeSecrets) Hash(password string, _ []byte) ([]byte, error) {
-	return []byte(model.HashOf(password)), nil
+	return []byte(model.HashPassword(password)), nil
 }
 
 // Matches implements call.Secrets.
 func (fakeSecrets) Matches(hash []byte, password string) bool {
-	return string(hash) == model.HashOf(password)
+	return string(hash) == model.HashPassword(password)
 }
 
 // Refuse implements call.Secrets.
 func (fakeSecrets) Refuse([]byte, string) {}
 
-// Knows implements call.Secrets.
-func (fakeSecrets) Knows([]byte, string) bool { return false }
+// IsCached implements call.Secrets.
+func (fakeSecrets) IsCached([]byte, string) bool { return false }
 
 // Key implements call.Secrets.
 func (s fakeSecrets) Key() string {
@@ -225,12 +225,12 @@ func (s fakeSecrets) Key() string {
 	return hex.EncodeToString(b)
 }
 
-// newGate returns the gate of one process, which has its own token cache.
-func (cl *Clients) newGate() *call.Gate {
+// newAdmitter returns the Admitter of one process, which has its own token cache.
+func (cl *Clients) newAdmitter() *call.Admitter {
 	if !cl.Setup.Users {
-		return cl.Gate
+		return cl.Admitter
 	}
-	g := *cl.Gate
+	g := *cl.Admitter
 	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(cl.World.Now()) }
 	g.Tokens = token.NewSimple(cl.Setup.Node.ClusterID, cl.Setup.TokenTTL, clock)
 	g.Secrets = cl.secrets
@@ -254,7 +254,7 @@ type callAuth struct {
 
 // Enter records a request's arrival at a member, for the access check. It runs in a turn.
 func (c *Connection) Enter(process *cluster.Process, request proto.Message) callAuth {
-	return c.EnterWith(c.Shown(), process, request)
+	return c.EnterWith(c.Token(), process, request)
 }
 
 // EnterWith is Enter for a request whose stream has already sent its token.
@@ -264,7 +264,7 @@ func (c *Connection) EnterWith(cred credential, process *cluster.Process, reques
 		return callAuth{Who: call.Caller{Address: c.Address}, Over: func(error) {}}
 	}
 	cred.recordUse(r)
-	rec := &access.Call{Client: c.ID, By: cred.caller, Request: request, From: appliedIndex(process.Member)}
+	rec := &access.Call{Client: c.ID, Caller: cred.caller, Request: request, From: appliedIndex(process.Member)}
 	r.accesses = append(r.accesses, rec)
 	return callAuth{Who: r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address}), Call: rec, Over: func(err error) {
 		if rec.At == 0 {
@@ -291,5 +291,5 @@ func isAnyOf(err error, targets ...error) bool {
 	return err != nil && slices.ContainsFunc(targets, func(target error) bool { return rpctypes.ErrorDesc(target) == rpctypes.ErrorDesc(err) })
 }
 
-// Shown returns the token of the call that the member is starting.
-func (c *Connection) Shown() credential { return c.Run.transport.credential(c.Who) }
+// Token returns the token of the call that the member is starting.
+func (c *Connection) Token() credential { return c.Run.transport.credential(c.Who) }

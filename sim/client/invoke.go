@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -16,7 +16,7 @@ import (
 func (c *Connection) Invoke(timeout time.Duration, r proto.Message, done func(Reply)) {
 	rpc := c.Prepare(timeout, r, done)
 	rpc.Planned(r)
-	rpc.SetOut()
+	rpc.Dispatch()
 }
 
 // Prepare is like Invoke, but does not send the call.

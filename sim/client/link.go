@@ -10,25 +10,24 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/frontend"
-	codec "github.com/detcd/detcd/node/frontend/encode"
+	"github.com/detcd/detcd/node/api/call"
+	codec "github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/node/api/serve"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Link is the server side of a call: a frontend.Link with checks, and a client that may stall or
+// Link is the server side of a call: a frontend.CallTransport with checks, and a client that may stall or
 // cancel. Its owner sets the callbacks, and then delivers the first request. All methods run in
 // turns.
 type Link struct {
-	front   frontend.Link
+	front   codec.CallTransport
 	runtime *callRuntime
 	conn    *Connection
-	method  *frontend.Method
+	method  *codec.Method
 	caller  call.Caller
 	seq     int
 	watches *watchStream // nil except for watch streams
@@ -36,7 +35,7 @@ type Link struct {
 	wire    *http2Stream // applies flow control; nil without HTTP/2
 
 	// deadline, if not nil, may expire before the member learns that the client has gone.
-	deadline node.Patience
+	deadline core.Cancellation
 	// clientPresent reports whether the client still wants the call.
 	clientPresent func() bool
 	// Quit makes the client cancel the call. It is nil if the client never does.
@@ -63,7 +62,7 @@ type Link struct {
 	// pendingWaits counts the call's waits that the member has not answered.
 	pendingWaits int
 	// The response being sent moves from unread to encoded, and is then decoded.
-	unread  frontend.Message
+	unread  codec.Message
 	encoded *bytes.Buffer
 	decoded proto.Message
 	sending bool
@@ -78,7 +77,7 @@ type Link struct {
 	stepsUntilQuit int
 }
 
-var _ serve.Link = (*Link)(nil)
+var _ serve.Transport = (*Link)(nil)
 
 // Link creates the server side of a call, in a running process.
 func (c *Connection) Link(process *cluster.Process, path string, caller call.Caller) *Link {
@@ -89,7 +88,7 @@ func (c *Connection) Link(process *cluster.Process, path string, caller call.Cal
 		caller.Copies = 3
 	}
 	caller.Retries = c.Retries
-	l := &Link{runtime: rt, conn: c, method: frontend.Lookup(path), caller: caller, seq: rt.callCount}
+	l := &Link{runtime: rt, conn: c, method: codec.Lookup(path), caller: caller, seq: rt.callCount}
 	l.clientPresent = func() bool { return !l.cancelled }
 	if c.StallsFor > 0 {
 		l.StallFor(rt.rng.Duration(0, c.StallsFor))
@@ -121,7 +120,7 @@ func (l *Link) deliver(requests ...proto.Message) {
 	}
 	rt := l.runtime
 	l.started, rt.links[&l.front.Call] = true, l
-	if l.method.Endless {
+	if l.method.LongLived {
 		rt.recordHealth()
 	}
 	rt.api.Open(&l.front, l, linkStream{Link: l}, l.method, l.caller)
@@ -149,7 +148,7 @@ func (l *Link) maybeQuit() {
 	if l.Quit == nil || l.cancelled || l.finished || !l.runtime.perturbsCalls() {
 		return
 	}
-	hasPermit, waits := l.front.Call.Place()
+	hasPermit, waits := l.front.Call.HoldsPermit()
 	waits = waits || l.front.Call.Memory().Waits
 	l.stepsUntilQuit--
 	if l.stepsUntilQuit == 0 || (hasPermit || waits) && l.runtime.rng.Permille(l.conn.Run.Setup.Rough.Quits/2) {
@@ -166,7 +165,7 @@ func (l *Link) yield() {
 
 // idle reports whether the call has no pending work.
 func (l *Link) idle() bool {
-	_, waits := l.front.Call.Place()
+	_, waits := l.front.Call.HoldsPermit()
 	return !l.scheduled && !l.sending && !waits && !l.front.Call.Memory().Waits && len(l.inbox) == 0
 }
 
@@ -190,12 +189,12 @@ func (l *Link) pollStall() bool {
 	}
 	if l.stalledUntil > max(now, l.wakeAt) {
 		l.wakeAt = l.stalledUntil
-		rt.process.Seat.Host.Do(l.wakeAt-now, world.Request, l.wake)
+		rt.process.Replica.Host.Do(l.wakeAt-now, world.Request, l.wake)
 	}
 	return l.stalledUntil > now || l.wire != nil && l.wire.blocked
 }
 
-// Ended implements node.Patience.
+// Ended implements core.Cancellation.
 func (l *Link) Ended() error {
 	switch {
 	case l.deadline != nil && l.deadline.Ended() != nil:
@@ -206,15 +205,15 @@ func (l *Link) Ended() error {
 	return nil
 }
 
-// TimeLeft implements call.Timed.
+// TimeLeft implements call.Deadliner.
 func (l *Link) TimeLeft() time.Duration {
-	if timed, ok := l.deadline.(call.Timed); ok {
+	if timed, ok := l.deadline.(call.Deadliner); ok {
 		return timed.TimeLeft()
 	}
 	return 0
 }
 
-// Receive implements serve.Link.
+// Receive implements serve.Transport.
 func (l *Link) Receive(m proto.Message) (bool, error) {
 	if received, err := l.front.Receive(m); !received {
 		return false, err
@@ -226,13 +225,13 @@ func (l *Link) Receive(m proto.Message) (bool, error) {
 	return true, nil
 }
 
-// Ready implements serve.Link.
+// Ready implements serve.Transport.
 func (l *Link) Ready(int64) bool { return true }
 
-// Send implements serve.Link.
+// Send implements serve.Transport.
 func (l *Link) Send(response any) error {
 	switch resp := response.(type) {
-	case call.RangeAnswer:
+	case call.RangeResponse:
 		l.checkReserved(resp.Result.Size())
 	case *call.Chunk:
 		if resp.Result != nil {
@@ -249,16 +248,16 @@ func (l *Link) Send(response any) error {
 	return err
 }
 
-// Tell implements serve.Link. The events of a large response are read as it is pushed.
-func (l *Link) Tell(out []watch.Response) (int, error) {
+// SendWatchResponses implements serve.Transport. The events of a large response are read as it is pushed.
+func (l *Link) SendWatchResponses(out []watch.Response) (int, error) {
 	l.checkReserved(len(out[0].Events))
-	return l.front.Tell(out[:1])
+	return l.front.SendWatchResponses(out[:1])
 }
 
 // readSome reads a piece of the response, and decodes the response once it is complete.
 func (l *Link) readSome() error {
 	whole := l.unread.Data()
-	if err := l.unread.WriteSome(l.encoded); err != nil || l.unread.Left() > 0 {
+	if err := l.unread.WriteSome(l.encoded); err != nil || l.unread.Remaining() > 0 {
 		return err
 	}
 	defer l.unread.Free()
@@ -268,14 +267,14 @@ func (l *Link) readSome() error {
 	}
 	if whole != nil && l.caller.Copies > 0 && l.watches != nil { // as the JSON gateway decodes it
 		m := l.decoded.ProtoReflect().New().Interface()
-		if err := codec.DecodeAnswer(whole, m); err != nil || !proto.Equal(m, l.decoded) {
+		if err := codec.DecodeResponse(whole, m); err != nil || !proto.Equal(m, l.decoded) {
 			l.runtime.fail(l, invariantGateway, "it decodes %v, not %v: %v", m, l.decoded, err)
 		}
 	}
 	return nil
 }
 
-// Push implements serve.Link.
+// Push implements serve.Transport.
 func (l *Link) Push() (port.Progress, error) {
 	progress, err := l.push()
 	if progress != port.Stalled {
@@ -294,7 +293,7 @@ func (l *Link) push() (port.Progress, error) {
 	if l.pollStall() {
 		return port.Stalled, nil
 	}
-	if l.unread.Left() > 0 {
+	if l.unread.Remaining() > 0 {
 		if err := l.readSome(); l.decoded == nil {
 			return port.Moving, err
 		}
@@ -313,10 +312,10 @@ func (l *Link) push() (port.Progress, error) {
 	return port.Sent, nil
 }
 
-// Flush implements serve.Link.
+// Flush implements serve.Transport.
 func (l *Link) Flush() { l.yield() }
 
-// Finish implements serve.Link.
+// Finish implements serve.Transport.
 func (l *Link) Finish(err error) {
 	if l.finished || l.sending && err == nil {
 		l.runtime.fail(l, invariantResponseOrder, "unexpected Finish with %v (already finished: %v)", err, l.finished)
@@ -334,13 +333,13 @@ func (l *Link) Finish(err error) {
 	l.Finished(err)
 }
 
-// Soon implements serve.Link.
-func (l *Link) Soon(c *serve.Call) { l.runtime.schedule(l.runtime.links[c], false) }
+// Schedule implements serve.Transport.
+func (l *Link) Schedule(c *serve.Call) { l.runtime.schedule(l.runtime.links[c], false) }
 
-// Awaits implements serve.Link.
+// Awaits implements serve.Transport.
 func (l *Link) Awaits(need call.Need) {
 	needsPermit := need.Effort >= call.Long || need.Kind == call.Work && need.Bytes > 0
-	if hasPermit, _ := l.front.Call.Place(); hasPermit != needsPermit || need.Effort > call.Brief && !l.offloaded {
+	if hasPermit, _ := l.front.Call.HoldsPermit(); hasPermit != needsPermit || need.Effort > call.Inline && !l.offloaded {
 		l.runtime.fail(l, invariantPermits, "it starts work of effort %d (permit: %v, offloaded: %v)", need.Effort, hasPermit, l.offloaded)
 	}
 	l.checkWaitPairing(true)
@@ -348,7 +347,7 @@ func (l *Link) Awaits(need call.Need) {
 	l.yield()
 }
 
-// Resumed implements serve.Link.
+// Resumed implements serve.Transport.
 func (l *Link) Resumed(entry uint64) {
 	l.checkTrace(entry)
 	l.checkWaitPairing(false)
@@ -363,7 +362,7 @@ func (l *Link) checkWaitPairing(waiting bool) {
 	l.waiting = waiting
 }
 
-// Decided implements serve.Link.
+// Decided implements serve.Transport.
 func (l *Link) Decided(o *call.Outcome, err error) {
 	if l.onDecided != nil {
 		l.onDecided(o, err)
@@ -384,11 +383,11 @@ func (s linkStream) Receive() (message []byte, received bool, err error) {
 	return message, received, err
 }
 
-func (s linkStream) Send(m frontend.Message) error {
+func (s linkStream) Send(m codec.Message) error {
 	if s.finished || s.sending {
 		s.runtime.fail(s.Link, invariantResponseOrder, "unexpected Send (finished: %v)", s.finished)
 	}
-	s.unread, s.encoded, s.sending = m, bytes.NewBuffer(make([]byte, 0, m.Left())), true
+	s.unread, s.encoded, s.sending = m, bytes.NewBuffer(make([]byte, 0, m.Remaining())), true
 	return nil
 }
 
@@ -401,8 +400,8 @@ func (s linkStream) TakeMemory() (reserved serve.Reservation) {
 
 // The Link and its owner do the rest themselves.
 
-func (linkStream) Own(frontend.Waker)    {}
-func (linkStream) Soon(frontend.Task)    {}
+func (linkStream) Own(codec.Waker)       {}
+func (linkStream) Schedule(codec.Task)   {}
 func (linkStream) Finish(*status.Status) {}
 func (linkStream) Field(string) string   { return "" }
 func (linkStream) Copies() int64         { return 0 }

@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // loadGroups is how many groups the load's keys form, so that each search of porcupine is small.
@@ -37,8 +37,8 @@ func (cl *Clients) AddLoad() {
 		return
 	}
 	l := &load{run: cl, rng: cl.World.Stream("load"), part: cl.Part}
-	l.conn = Connection{Run: cl, Chance: l.rng}
-	l.conn.Move()
+	l.conn = Connection{Run: cl, Rand: l.rng}
+	l.conn.SwitchEndpoint()
 	cl.ActAs(&l.conn, "load", RootUser)
 	for range 2*s.Burst + 64 {
 		c := cl.addAnonymous()
@@ -58,12 +58,12 @@ func (l *load) burst() {
 	if l.failures > 0 { // back off, so that an outage does not fill the history
 		size, pause = 1, 100*time.Millisecond
 	}
-	due := r.World.Now() + r.Setup.Trouble/3 // stay ahead of Rate: the run may end in an outage
+	due := r.World.Now() + r.Setup.FaultPhase/3 // stay ahead of Rate: the run may end in an outage
 	if int64(r.Counts.FaultWrites) > int64(s.Rate)*due.Milliseconds()/1000 {
 		size, pause = 0, max(pause, 20*time.Millisecond)
 	}
 	if l.failures > 0 || len(l.idle) < size || l.rng.Permille(200) {
-		l.conn.Move()
+		l.conn.SwitchEndpoint()
 	}
 	for ; size > 0 && len(l.idle) > 0 && r.Now() >= r.QuietUntil; size-- {
 		l.send(l.idle[0])

@@ -8,9 +8,10 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability/locks"
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 )
 
 // A waiter's key blocks its queue for as long as its lease is renewed. The harm also needs a holder
@@ -25,8 +26,8 @@ var markLockDrained = mark.Rare("a drain ends a lock wait")
 // lockWait is the server side of a Lock or Campaign call.
 type lockWait struct {
 	record *locks.Record
-	// excusedAt is when the call last had a reason to stay, in waitTracker.runTime.
-	excusedAt time.Duration
+	// exemptAt is when the call last had a reason to stay, in waitTracker.runTime.
+	exemptAt time.Duration
 }
 
 // checkLockWaits checks, once per tick, that no call waits at a member that cannot grant it.
@@ -42,9 +43,9 @@ func (rt *callRuntime) checkLockWaits() {
 	}
 	for _, l := range rt.lockWaits {
 		if limit == 0 || !l.idle() {
-			l.lock.excusedAt = rt.runTime
+			l.lock.exemptAt = rt.runTime
 		}
-		if waited := rt.runTime - l.lock.excusedAt; waited > limit {
+		if waited := rt.runTime - l.lock.exemptAt; waited > limit {
 			rt.fail(l, invariantStuckLock, "it still waits after %v", waited.Round(time.Millisecond))
 		}
 	}
@@ -54,7 +55,7 @@ func (rt *callRuntime) checkLockWaits() {
 // another call uses the lease, or if the call was ended at once, as a full member does.
 func (l *Link) checkLeftQueue(err error) {
 	rt, own := l.runtime, l.lock.record
-	drained := errors.Is(err, node.ErrStopped) || errors.Is(err, node.ErrElsewhere)
+	drained := errors.Is(err, core.ErrStopped) || errors.Is(err, core.ErrNotProposable)
 	shared := slices.ContainsFunc(rt.clients.Locks, func(other *locks.Record) bool {
 		return other != own && other.Lease.ID == own.Lease.ID
 	})

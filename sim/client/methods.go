@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/detcd/detcd/node/frontend"
+	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/workload"
 )
@@ -19,7 +19,7 @@ var responseTypes, methodsByRequest = func() (
 	byRequest = map[protoreflect.FullName]*frontend.Method{}
 	for _, m := range frontend.Methods {
 		t, _ := protoregistry.GlobalTypes.FindMessageByName(m.Descriptor.Output().FullName())
-		if types = append(types, t); m.Single == m.Unary {
+		if types = append(types, t); m.SingleRequest == m.Unary {
 			byRequest[m.Descriptor.Input().FullName()] = m
 		}
 	}
@@ -61,7 +61,7 @@ func (nopRecorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 	return &inspectpb.ActivityResponse{}, 0
 }
 
-func (nopRecorder) Others() []*inspectpb.Numbers { return nil }
+func (nopRecorder) PeerNumbers() []*inspectpb.Numbers { return nil }
 
 func (nopRecorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 

@@ -50,12 +50,12 @@ func (c *Call) membershipEvent(request proto.Message) *plan.Event {
 	if id == nil {
 		return event
 	}
-	seatIndex := slices.IndexFunc(r.Seats, func(s *cluster.Seat) bool { return uint64(s.Peer.ID) == *id })
+	replicaIndex := slices.IndexFunc(r.Replicas, func(s *cluster.Replica) bool { return uint64(s.Peer.ID) == *id })
 	*id = 0
-	if seatIndex >= r.Setup.Members {
-		event.Choose(AddedChoice, strconv.Itoa(seatIndex-r.Setup.Members))
-	} else if seatIndex >= 0 {
-		event.Choose(MemberChoice, r.Seats[seatIndex].Name)
+	if replicaIndex >= r.Setup.Members {
+		event.Choose(AddedChoice, strconv.Itoa(replicaIndex-r.Setup.Members))
+	} else if replicaIndex >= 0 {
+		event.Choose(MemberChoice, r.Replicas[replicaIndex].Name)
 	}
 	return event
 }
@@ -67,8 +67,8 @@ func (c *Call) membershipEvent(request proto.Message) *plan.Event {
 // operatorName is the sender of maintenance requests in a plan.
 const operatorName = "operator"
 
-// IsUpkeep reports whether m is an operator's maintenance request.
-func IsUpkeep(m proto.Message) bool {
+// IsMaintenance reports whether m is an operator's maintenance request.
+func IsMaintenance(m proto.Message) bool {
 	switch m.(type) {
 	case *pb.DowngradeRequest, *pb.DefragmentRequest, *pb.SnapshotRequest:
 		return true

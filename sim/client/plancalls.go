@@ -72,8 +72,8 @@ func (p *planCalls) revoke(c *Client, r *pb.LeaseRevokeRequest) bool {
 }
 
 func (p *planCalls) newSession(c *Client, lease int64) *Session {
-	name := fmt.Sprintf("session %x %d", lease, p.run.Setup.Chance)
-	calls := &Connection{Run: p.run, ID: SessionIDs + c.ID, Chance: p.run.World.Stream(name), Who: c.Who}
+	name := fmt.Sprintf("session %x %d", lease, p.run.Setup.Salt)
+	calls := &Connection{Run: p.run, ID: SessionIDs + c.ID, Rand: p.run.World.Stream(name), Who: c.Who}
 	return &Session{Client: c, Calls: calls}
 }
 
@@ -84,7 +84,7 @@ func (p *planCalls) sessionFor(c *Client, lease int64) *Session {
 	if s == nil {
 		s = p.newSession(c, lease)
 		p.sessions[lease] = s
-		s.Lease = &leases.Record{Client: c.ID, ID: lease, Grant: leases.Act{Outcome: linearizability.Refused}}
+		s.Lease = &leases.Record{Client: c.ID, ID: lease, Grant: leases.TimedCall{Outcome: linearizability.Rejected}}
 		p.run.Leases = append(p.run.Leases, s.Lease)
 	}
 	return s
@@ -93,7 +93,7 @@ func (p *planCalls) sessionFor(c *Client, lease int64) *Session {
 // send makes the call of a plan event.
 func (p *planCalls) send(e *plan.Event) {
 	r := p.run
-	to, err := r.ToldSeat(e)
+	to, err := r.PlannedReplica(e)
 	if err != nil || r.Quiet {
 		return
 	}
@@ -101,26 +101,26 @@ func (p *planCalls) send(e *plan.Event) {
 	session := func(lease int64) *Session {
 		s := p.sessionFor(c, lease)
 		s.Calls.At = to
-		s.Calls.Told = e
+		s.Calls.Planned = e
 		return s
 	}
-	timeout := e.Time(timeoutChoice, r.Setup.Patience)
+	timeout := e.Time(timeoutChoice, r.Setup.Timeout)
 	switch q := e.Request.(type) {
 	case *pb.LeaseKeepAliveRequest:
 		s := session(q.GetID())
-		s.RenewOnce(s.Lease, func(*leases.Answer) {})
+		s.RenewOnce(s.Lease, func(*leases.TTLCall) {})
 	case *pb.LeaseTimeToLiveRequest:
 		s := session(q.GetID())
-		s.LookAt(s.Lease, q.GetKeys())
+		s.TimeToLiveOf(s.Lease, q.GetKeys())
 	case *pb.LeaseLeasesRequest:
 		s := p.newSession(c, 0)
 		s.Calls.At = to
-		s.Calls.Told = e
+		s.Calls.Planned = e
 		s.List()
 	case *v3lockpb.LockRequest:
 		if !p.releasing[q.GetLease()] {
 			s := session(q.GetLease())
-			s.AwaitLock(s.QueueUp(q.GetName()), timeout, func() {})
+			s.AwaitLock(s.Enqueue(q.GetName()), timeout, func() {})
 		}
 	case *v3lockpb.UnlockRequest:
 		if lease, held := p.release(q.GetKey(), 0); held {
@@ -131,7 +131,7 @@ func (p *planCalls) send(e *plan.Event) {
 			return
 		}
 		s := session(q.GetLease())
-		s.AwaitElection(s.QueueUp(q.GetName()), q.GetValue(), timeout, func(l *v3electionpb.LeaderKey) {
+		s.AwaitElection(s.Enqueue(q.GetName()), q.GetValue(), timeout, func(l *v3electionpb.LeaderKey) {
 			if l == nil {
 				return
 			}
@@ -191,7 +191,7 @@ func (cl *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
 // an election, or 0 for a lock.
 func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool) {
 	answered := func(rec *locks.Record) bool {
-		return rec.Outcome == linearizability.Answered && bytes.Equal(rec.Key, key)
+		return rec.Outcome == linearizability.Succeeded && bytes.Equal(rec.Key, key)
 	}
 	i := slices.IndexFunc(p.run.Locks, answered)
 	if i < 0 {
@@ -199,7 +199,7 @@ func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool)
 	}
 	lease = p.run.Locks[i].Lease.ID
 	if slices.ContainsFunc(p.run.Locks, func(rec *locks.Record) bool {
-		return rec.Lease.ID == lease && rec.Over == leases.Forever
+		return rec.Lease.ID == lease && rec.EndedAt == leases.Forever
 	}) {
 		return 0, false
 	}
@@ -222,15 +222,15 @@ func (p *planCalls) releaseCallback(lease int64) func(answered bool) {
 	}
 }
 
-// ToldSeat returns the member that a plan event names.
-func (cl *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
+// PlannedReplica returns the member that a plan event names.
+func (cl *Clients) PlannedReplica(e *plan.Event) (*cluster.Replica, error) {
 	name := e.Value("at")
 	if name == "" {
-		return cl.Seats[0], nil
+		return cl.Replicas[0], nil
 	}
-	s, err := cl.SeatOf(name)
+	s, err := cl.ReplicaOf(name)
 	if err != nil {
-		cl.Failf(plan.Promise, "%v: %v", e, err)
+		cl.Failf(plan.Invariant, "%v: %v", e, err)
 	}
 	return s, err
 }
@@ -238,13 +238,13 @@ func (cl *Clients) ToldSeat(e *plan.Event) (*cluster.Seat, error) {
 // Planned applies the plan to a call outside the operation history, or records the call in the
 // plan.
 func (c *Call) Planned(request proto.Message) {
-	if event := c.conn.Told; event != nil {
-		c.conn.Told = nil
+	if event := c.conn.Planned; event != nil {
+		c.conn.Planned = nil
 		c.applyPlan(event)
 		return
 	}
 	r := c.conn.Run
-	if r.Notes != nil && IsUpkeep(request) && c.conn.Part != "" && !r.Settling() {
+	if r.Notes != nil && IsMaintenance(request) && c.conn.Part != "" && !r.Settling() {
 		r.Notes.InPlaceOf(c.conn.Part, c.planEvent(operatorName, request))
 	}
 	if r.Notes != nil && isMembershipRequest(request) && c.conn.Part != "" {
@@ -273,7 +273,7 @@ func (c *Call) Planned(request proto.Message) {
 
 // applyPlan sets the call's latencies and losses from a plan event.
 func (c *Call) applyPlan(event *plan.Event) {
-	minDelay := c.conn.Run.Setup.Fair.DelayLeast
+	minDelay := c.conn.Run.Setup.Fair.MinDelay
 	c.There, c.Back = event.Time("there", minDelay), event.Time("back", minDelay)
 	c.LostThere, c.lostBack = event.Value("lost-there") == plan.Yes, event.Value("lost-back") == plan.Yes
 }
@@ -292,7 +292,7 @@ func (c *Call) planEvent(name string, request proto.Message) *plan.Event {
 		if direction.lost {
 			event.Choose("lost-"+direction.name, plan.Yes)
 		}
-		if direction.d != r.Setup.Fair.DelayLeast {
+		if direction.d != r.Setup.Fair.MinDelay {
 			event.Choose(direction.name, direction.d.String())
 		}
 	}

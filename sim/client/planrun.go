@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // followsPlan reports whether a plan dictates the client's requests.
@@ -28,12 +28,12 @@ func (c *Client) sendPlanned(e *plan.Event) {
 	if r.Quiet || r.HistoryFull() {
 		return
 	}
-	to, err := r.ToldSeat(e)
+	to, err := r.PlannedReplica(e)
 	if err != nil {
 		return
 	}
 	c.At = to
-	c.Told = e
+	c.Planned = e
 	request := r.resolveRequest(e)
 	switch q := request.(type) {
 	case *pb.LeaseGrantRequest:
@@ -61,16 +61,16 @@ func (c *Client) sendNextPlanned() {
 	}
 }
 
-// Travels applies the plan to a client's call, or records the call in the plan.
-func (c *Client) Travels(call *Call, msg proto.Message, group string) {
+// ApplyPlan applies the plan to a client's call, or records the call in the plan.
+func (c *Client) ApplyPlan(call *Call, msg proto.Message, group string) {
 	r := c.Run
 	if c.followsPlan() {
-		if event := c.Told; event != nil {
+		if event := c.Planned; event != nil {
 			call.applyPlan(event)
 			if state, err := strconv.ParseUint(event.Value(plan.RestName), 16, 64); err == nil {
-				*c.Chance = *prng.At(state)
+				*c.Rand = *prng.At(state)
 			}
-			c.Told = nil
+			c.Planned = nil
 		}
 		return
 	}
@@ -86,7 +86,7 @@ func (c *Client) Travels(call *Call, msg proto.Message, group string) {
 	}
 	if _, streamed := msg.(workload.Streamed); streamed {
 		// The RNG state decides each chunk's latency.
-		event.Choose(plan.RestName, strconv.FormatUint(c.Chance.State(), 16))
+		event.Choose(plan.RestName, strconv.FormatUint(c.Rand.State(), 16))
 	}
 	r.makeRevisionRelative(event)
 	if c.plannable {
@@ -117,7 +117,7 @@ func (cl *Clients) makeRevisionRelative(event *plan.Event) {
 	if field == nil || m.ProtoReflect().Get(field).Int() <= 0 {
 		return
 	}
-	event.Choose(behindChoice, strconv.FormatInt(cl.NewestTold()-m.ProtoReflect().Get(field).Int(), 10))
+	event.Choose(behindChoice, strconv.FormatInt(cl.NewestSeenRevision()-m.ProtoReflect().Get(field).Int(), 10))
 	m.ProtoReflect().Clear(field)
 	event.Request = As(event.Request, m)
 }
@@ -127,7 +127,7 @@ func (cl *Clients) resolveRequest(e *plan.Event) proto.Message {
 	m := proto.Clone(e.Request)
 	behind, err := strconv.ParseInt(e.Value(behindChoice), 10, 64)
 	if field := revisionField(m); field != nil && err == nil {
-		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, cl.NewestTold()-behind)))
+		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, cl.NewestSeenRevision()-behind)))
 	}
 	return As(e.Request, m)
 }
@@ -149,8 +149,8 @@ func revisionField(m proto.Message) protoreflect.FieldDescriptor {
 	return fields.ByName("revision")
 }
 
-// NewestTold returns the newest revision that any client has seen.
-func (cl *Clients) NewestTold() (revision int64) {
+// NewestSeenRevision returns the newest revision that any client has seen.
+func (cl *Clients) NewestSeenRevision() (revision int64) {
 	for _, c := range cl.clients {
 		revision = max(revision, c.Seen)
 	}
@@ -165,14 +165,14 @@ type planState struct {
 	streams []*watchStream
 }
 
-// TakeNotes starts recording the run's choices as a plan.
-func (cl *Clients) TakeNotes() {
+// RecordPlan starts recording the run's choices as a plan.
+func (cl *Clients) RecordPlan() {
 	cl.Notes, cl.grants = new(plan.Notes), map[int]*pb.LeaseGrantRequest{}
 }
 
-// Noted returns the recorded plan, with the given setup fields and parts. It writes the granted
-// lease ids into their requests, as other lines refer to them.
-func (cl *Clients) Noted(set, with []string) *plan.Plan {
+// RecordedPlan returns the recorded plan, with the given setup fields and parts. It writes the
+// granted lease ids into their requests, as other lines refer to them.
+func (cl *Clients) RecordedPlan(set, with []string) *plan.Plan {
 	for op, q := range cl.grants { // order does not matter
 		if a, ok := cl.History[op].Response.(*pb.LeaseGrantResponse); ok {
 			q.ID = a.GetID()
@@ -193,7 +193,7 @@ func (cl *Clients) Follow(operators func(*plan.Event) func()) {
 	var deferred []*plan.Event // at equal times, history requests come first
 	for i := range cl.Plan.Events {
 		e := &cl.Plan.Events[i]
-		if m := e.Request; isSessionRequest(m) || isWatchRequest(m) || IsUpkeep(m) || isMembershipRequest(m) {
+		if m := e.Request; isSessionRequest(m) || isWatchRequest(m) || IsMaintenance(m) || isMembershipRequest(m) {
 			deferred = append(deferred, e)
 		} else if e.What == plan.ClientEvent {
 			c := cl.clients[e.Client()]

@@ -9,8 +9,8 @@ import (
 
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // planWatcher is a watch stream that a plan drives. The plan names the stream and each of its
@@ -45,7 +45,7 @@ func (p *planCalls) sendWatchRequest(e *plan.Event) {
 		}
 	}
 	if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {
-		*w.Chance = *prng.At(state)
+		*w.Rand = *prng.At(state)
 	}
 	switch q := e.Request.(type) {
 	case *pb.WatchCreateRequest:
@@ -58,7 +58,7 @@ func (p *planCalls) sendWatchRequest(e *plan.Event) {
 			if q.GetWatchId() >= earlyCancelIDBase { // any other id may belong to a live watch
 				w.Stream.send(cancelRequest(q.GetWatchId()))
 			}
-		case len(rec.Told) > 0:
+		case len(rec.Responses) > 0:
 			w.Stream.cancel(rec, w.Stream.idOf(rec))
 		case q.GetWatchId() != 0 && q.GetWatchId() == rec.Request.GetWatchId():
 			// Before the response, the client knows only an id that it has chosen.
@@ -72,7 +72,7 @@ func (p *planCalls) sendWatchRequest(e *plan.Event) {
 // openWatcher opens a stream, or returns nil if the member cannot accept it.
 func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 	r := p.run
-	to, err := r.ToldSeat(e)
+	to, err := r.PlannedReplica(e)
 	if err != nil || to.Process == nil || to.Host.Paused() || !Serves(to) {
 		return nil
 	}
@@ -81,10 +81,10 @@ func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 		if state, err := strconv.ParseUint(e.Value(choice), 16, 64); err == nil {
 			return prng.At(state)
 		}
-		return r.World.Stream(stream + " " + name + " " + strconv.FormatUint(r.Setup.Chance, 10))
+		return r.World.Stream(stream + " " + name + " " + strconv.FormatUint(r.Setup.Salt, 10))
 	}
 	w := &planWatcher{name: name, byName: make(map[string]*watches.Record), Watcher: &Watcher{
-		Connection:  Connection{Run: r, ID: WatcherIDs + len(r.Watchers), Chance: newRNG("watcher", openedChoice), At: to},
+		Connection:  Connection{Run: r, ID: WatcherIDs + len(r.Watchers), Rand: newRNG("watcher", openedChoice), At: to},
 		Packs:       newRNG("packs", packsChoice),
 		followsPlan: true,
 		workload:    workload.New(r.Setup.Mix, r.World.Stream("watches "+name)),
@@ -100,10 +100,10 @@ func (p *planCalls) openWatcher(e *plan.Event) *planWatcher {
 
 // monitor polls a stream, and forgets it once it has broken.
 func (p *planCalls) monitor(w *planWatcher, s *watchStream) {
-	s.Look(func() {
+	s.Poll(func() {
 		switch {
 		case w.Stream != s:
-		case s.Stands():
+		case s.IsLive():
 			p.monitor(w, s)
 		default:
 			w.Stream = nil
@@ -135,7 +135,7 @@ func (s *watchStream) recordInPlan(r *pb.WatchRequest) {
 	event := &plan.Event{At: s.watcher.Run.World.Now(), What: plan.ClientEvent}
 	event.Choose("who", "w"+strconv.Itoa(streamIndex))
 	event.Choose("at", s.To.Name)
-	event.Choose(plan.RestName, strconv.FormatUint(s.watcher.Chance.State(), 16))
+	event.Choose(plan.RestName, strconv.FormatUint(s.watcher.Rand.State(), 16))
 	setName := func(rec *watches.Record) {
 		if i := slices.Index(s.Records, rec); i >= 0 {
 			event.Choose(watchChoice, strconv.Itoa(i))

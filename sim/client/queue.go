@@ -31,10 +31,10 @@ var (
 
 // Locks and elections are both queues, so a campaign also has a locks.Record.
 
-// QueueUp records that the session requests a lock, or campaigns, with its lease.
-func (s *Session) QueueUp(name []byte) *locks.Record {
+// Enqueue records that the session requests a lock, or campaigns, with its lease.
+func (s *Session) Enqueue(name []byte) *locks.Record {
 	r := s.Run
-	rec := &locks.Record{Client: s.Client.ID, Name: name, Lease: s.Lease, Call: r.Stamp(), Return: linearizability.Never, Asked: r.Now(), Over: leases.Forever,
+	rec := &locks.Record{Client: s.Client.ID, Name: name, Lease: s.Lease, Call: r.Stamp(), Return: linearizability.Never, SentAt: r.Now(), EndedAt: leases.Forever,
 		Until: leases.Forever}
 	r.Locks = append(r.Locks, rec)
 	return rec
@@ -73,7 +73,7 @@ func (s *Session) AwaitElection(rec *locks.Record, value []byte, timeout time.Du
 		leader := resp.GetLeader()
 		s.recordAcquired(rec, leader.GetKey())
 		rec.Revision = leader.GetRev()
-		campaign.Outcome, campaign.Return, campaign.Key, campaign.Revision = linearizability.Answered, rec.Return, leader.GetKey(), leader.GetRev()
+		campaign.Outcome, campaign.Return, campaign.Key, campaign.Revision = linearizability.Succeeded, rec.Return, leader.GetKey(), leader.GetRev()
 		done(leader)
 	})
 }
@@ -89,24 +89,24 @@ func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.
 	call.waitsForClients = true
 	call.lock = rec
 	call.onCancel = func() {
-		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.Clock(rec.Call), call.To.Name)
+		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.FormatTime(rec.Call), call.To.Name)
 	}
 	call.Planned(q)
-	call.SetOut()
+	call.Dispatch()
 }
 
 func (s *Session) recordAcquired(rec *locks.Record, key []byte) {
 	r := s.Run
-	rec.Outcome, rec.Key, rec.From, rec.Over, rec.Return = linearizability.Answered, key, r.Now(), r.Now(), r.Stamp()
-	s.logf(rec.Lease, "acquires %s, requested at %s: %s", rec.Name, linearizability.Clock(rec.Call), rec.Key)
+	rec.Outcome, rec.Key, rec.From, rec.EndedAt, rec.Return = linearizability.Succeeded, key, r.Now(), r.Now(), r.Stamp()
+	s.logf(rec.Lease, "acquires %s, requested at %s: %s", rec.Name, linearizability.FormatTime(rec.Call), rec.Key)
 }
 
 // recordFailure records a failed acquisition. goneText is the error for a deleted queue key.
 func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string) {
-	s.logf(rec.Lease, "fails to acquire %s, requested at %s: %v", rec.Name, linearizability.Clock(rec.Call), OutcomeText(reply))
-	rec.Over = s.Run.Now()
-	if Says(reply.Value, goneText) {
-		rec.Outcome, rec.Return = linearizability.Refused, s.Run.Stamp()
+	s.logf(rec.Lease, "fails to acquire %s, requested at %s: %v", rec.Name, linearizability.FormatTime(rec.Call), OutcomeText(reply))
+	rec.EndedAt = s.Run.Now()
+	if HasMessage(reply.Value, goneText) {
+		rec.Outcome, rec.Return = linearizability.Rejected, s.Run.Stamp()
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *Session) Unlock(key []byte, done func(answered bool)) {
 func (s *Session) retryIfRefused(reply Reply, retry func()) bool {
 	err, _ := reply.Value.(error)
 	refused := isAnyOf(err, rpctypes.ErrGRPCRequestTooManyRequests) ||
-		s.Run.Calm.On && isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty)
+		s.Run.FaultFree.On && isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty)
 	if refused {
 		s.Run.World.After(50*time.Millisecond, world.Client, retry)
 	}
@@ -146,13 +146,13 @@ func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(
 	s.logf(s.Lease, "proclaims %s with %s of revision %d", rec.Value, rec.Key, rec.Revision)
 	q := &v3electionpb.ProclaimRequest{Leader: key, Value: value}
 	s.Calls.Invoke(4*time.Second, q, func(reply Reply) {
-		refused := Says(reply.Value, "election: not leader")
+		refused := HasMessage(reply.Value, "election: not leader")
 		s.logf(s.Lease, "receives the result of proclaiming %s: %v", rec.Value, OutcomeText(reply))
 		switch {
 		case Is[*v3electionpb.ProclaimResponse](reply.Value):
-			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
+			rec.Outcome, rec.Return = linearizability.Succeeded, s.Run.Stamp()
 		case refused:
-			rec.Outcome, rec.Return = linearizability.Refused, s.Run.Stamp()
+			rec.Outcome, rec.Return = linearizability.Rejected, s.Run.Stamp()
 		}
 		done(refused)
 	})
@@ -167,11 +167,11 @@ func (s *Session) Resign(key *v3electionpb.LeaderKey, done func(answered bool)) 
 	q := &v3electionpb.ResignRequest{Leader: key}
 	s.Calls.Invoke(4*time.Second, q, func(reply Reply) {
 		if Is[*v3electionpb.ResignResponse](reply.Value) {
-			rec.Outcome, rec.Return = linearizability.Answered, s.Run.Stamp()
+			rec.Outcome, rec.Return = linearizability.Succeeded, s.Run.Stamp()
 		}
 		if s.retryIfRefused(reply, func() { s.Resign(key, done) }) {
 			return
 		}
-		done(rec.Outcome == linearizability.Answered)
+		done(rec.Outcome == linearizability.Succeeded)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/model"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/workload"
 )
@@ -34,17 +34,17 @@ func (c *Client) readInChunks(rpc *Call, r workload.Streamed, a *Answer) {
 	}
 	l.Sent = func(m proto.Message) {
 		chunk := m.(*pb.RangeStreamResponse).GetRangeResponse()
-		if limit := 2*cmp.Or(run.Gate.Limits.StreamBytes, run.Gate.Limits.MaxRequestBytes) + 128; len(chunk.GetKvs()) > 1 && proto.Size(chunk) > limit {
+		if limit := 2*cmp.Or(run.Admitter.Limits.StreamBytes, run.Admitter.Limits.MaxRequestBytes) + 128; len(chunk.GetKvs()) > 1 && proto.Size(chunk) > limit {
 			run.Failf("chunks of one range", "a chunk has %d bytes, more than %d", proto.Size(chunk), limit)
 		}
 		if merged.GetHeader() != nil || merged.GetCount() != 0 || merged.GetMore() {
-			run.Fail(&cluster.Failure{Promise: "chunks of one range", Story: "a chunk that is not the last has a header or a count"})
+			run.Fail(&cluster.Failure{Invariant: "chunks of one range", Message: "a chunk that is not the last has a header or a count"})
 		}
 		rpc.sendMessage(m)
 		proto.Merge(merged, chunk)
 		if chunk.GetHeader() == nil {
 			run.Counts.Chunks++
-			l.StallFor(c.Chance.Duration(0, 2*c.Delay()))
+			l.StallFor(c.Rand.Duration(0, 2*c.Delay()))
 		}
 	}
 	l.Finished = func(err error) {

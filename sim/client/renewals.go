@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -21,7 +21,7 @@ type renewalStream struct {
 // sendRenewal sends a renewal on the client's stream, and opens one if needed.
 func (t *http2Transport) sendRenewal(renewal *http2Call) {
 	i := slices.IndexFunc(t.renewals, func(r *renewalStream) bool {
-		return r.owner == renewal.conn && r.conn.to == renewal.To && !r.sendClosed && !r.clientClosed && !r.conn.client.Closes()
+		return r.owner == renewal.conn && r.conn.to == renewal.To && !r.sendClosed && !r.clientClosed && !r.conn.client.GotGoAway()
 	})
 	var r *renewalStream
 	if i >= 0 {

@@ -8,17 +8,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/frontend"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/serve"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// callRuntime is the host of production's serve.Carrier in one process of a member. It replaces
+// callRuntime is the host of production's serve.Runtime in one process of a member. It replaces
 // goroutines with events.
 type callRuntime struct {
 	*node.Member
@@ -60,13 +60,13 @@ var (
 const largePinned = 2 * time.Second
 
 func newCallRuntime(cl *Clients, process *cluster.Process) *callRuntime {
-	s := process.Seat
+	s := process.Replica
 	rt := &callRuntime{clients: cl, Member: process.Member, process: process, links: make(map[*serve.Call]*Link),
 		rng: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
 	rt.initBudget()
 	rt.api = frontend.NewServer(serve.Config{
-		Budget: rt.budget.Budget,
-		Gate:   cl.newGate(), Member: rt, Host: rt, Places: 1 + s.Cluster.Setup.Rough.MorePlaces,
+		Budget:   rt.budget.Budget,
+		Admitter: cl.newAdmitter(), Member: rt, Host: rt, Permits: 1 + s.Cluster.Setup.Rough.MorePermits,
 		ElectionTimeout: s.Cluster.Setup.ElectionTimeout(), LargePinned: largePinned,
 		ProgressInterval: func() time.Duration { return rt.running.watches.progressInterval() },
 		WatchHandled:     func(w *watch.Stream, cl *pb.WatchRequest) { rt.running.watches.onHandled(w, cl) },
@@ -88,11 +88,11 @@ func (rt *callRuntime) recordHealth() {
 	rt.wasUnhealthy = rt.wasUnhealthy || rt.Status().Health.Wait != 0
 }
 
-func (rt *callRuntime) alive() bool { return rt.process.Seat.Process == rt.process }
+func (rt *callRuntime) alive() bool { return rt.process.Replica.Process == rt.process }
 
 // perturbsCalls reports whether calls are randomly delayed and cancelled.
 func (rt *callRuntime) perturbsCalls() bool {
-	r := rt.process.Seat.Cluster
+	r := rt.process.Replica.Cluster
 	return r.Setup.Rough.On && !r.Healed && !rt.closing
 }
 
@@ -102,14 +102,14 @@ func (rt *callRuntime) Ask(waits []call.Wait) {
 	l := rt.running
 	for _, w := range waits {
 		answered := rt.trackWait(l, w.Need)
-		call.NewQuestion(func(r call.Result) {
+		call.NewSubmitter(func(r call.Result) {
 			if l.onResult != nil {
 				l.onResult(w.Need, r)
 			}
 			w.For.Resumed(r)
 			answered()
 			l.maybeQuit()
-		}).Ask(rt.Member, w.Need)
+		}).Submit(rt.Member, w.Need)
 	}
 }
 
@@ -120,7 +120,7 @@ func (rt *callRuntime) Turn(fn func(call.Replica)) bool {
 }
 
 // Attach implements watch.Port.
-func (rt *callRuntime) Attach(i *watch.Interest, from int64) {
+func (rt *callRuntime) Attach(i *watch.WatchedRange, from int64) {
 	s := rt.running.watches
 	rt.runInTurn(func() {
 		rt.Watch().Attach(i, from)
@@ -129,7 +129,7 @@ func (rt *callRuntime) Attach(i *watch.Interest, from int64) {
 }
 
 // Detach implements watch.Port.
-func (rt *callRuntime) Detach(i *watch.Interest) { rt.runInTurn(func() { rt.Watch().Detach(i) }) }
+func (rt *callRuntime) Detach(i *watch.WatchedRange) { rt.runInTurn(func() { rt.Watch().Detach(i) }) }
 
 // runInTurn schedules fn in an upcoming turn, in FIFO order.
 func (rt *callRuntime) runInTurn(fn func()) {
@@ -137,24 +137,24 @@ func (rt *callRuntime) runInTurn(fn func()) {
 		s.runSoon(fn)
 		return
 	}
-	now := rt.process.Seat.Cluster.World.Now()
+	now := rt.process.Replica.Cluster.World.Now()
 	rt.lastQueuedAt = max(rt.lastQueuedAt, now+rt.schedulingDelay())
-	rt.process.Seat.Host.Do(rt.lastQueuedAt-now, world.Request, fn)
+	rt.process.Replica.Host.Do(rt.lastQueuedAt-now, world.Request, fn)
 }
 
 // Now implements serve.Host.
 func (rt *callRuntime) Now() port.Instant {
-	return rt.process.Seat.Host.Clock().Now().Add(rt.computeTime)
+	return rt.process.Replica.Host.Clock().Now().Add(rt.computeTime)
 }
 
 // After implements serve.Host.
 func (rt *callRuntime) After(d time.Duration, fn func()) (stop func()) {
-	rt.process.Seat.Host.Do(d, world.Request, func() { fn() })
+	rt.process.Replica.Host.Do(d, world.Request, func() { fn() })
 	return func() { fn = func() {} }
 }
 
-// Aside implements serve.Host.
-func (rt *callRuntime) Aside(c *serve.Call) { rt.schedule(rt.links[c], true) }
+// Offload implements serve.Host.
+func (rt *callRuntime) Offload(c *serve.Call) { rt.schedule(rt.links[c], true) }
 
 // Yield implements serve.Host.
 func (rt *callRuntime) Yield() {}
@@ -167,7 +167,7 @@ func (rt *callRuntime) Unlock() {}
 
 // Panicked implements serve.Host. A panic fails one call in production, but the whole run here.
 func (rt *callRuntime) Panicked(value any) {
-	r := rt.process.Seat.Cluster
+	r := rt.process.Replica.Cluster
 	r.Fail(r.Panicked(value))
 }
 
@@ -197,7 +197,7 @@ func (rt *callRuntime) schedule(l *Link, offloaded bool) {
 		rt.immediate = append(rt.immediate, l)
 		return
 	}
-	rt.process.Seat.Host.Do(wait, world.Request, func() { rt.runIfScheduled(l) })
+	rt.process.Replica.Host.Do(wait, world.Request, func() { rt.runIfScheduled(l) })
 }
 
 // runImmediate runs the immediate calls after a turn. It reports whether they began another turn.
@@ -236,7 +236,7 @@ func (rt *callRuntime) run(l *Link, resume func()) {
 	if l.scheduled {
 		return
 	}
-	switch hasPermit, waits := l.front.Call.Place(); {
+	switch hasPermit, waits := l.front.Call.HoldsPermit(); {
 	case hasPermit || waits && l.finished:
 		rt.fail(l, invariantPermits, "it blocked while holding a permit (%v), or finished while queued for one", hasPermit)
 	case l.cancelled && !l.finished:
@@ -248,8 +248,8 @@ func (rt *callRuntime) run(l *Link, resume func()) {
 
 // checkPermits checks, while no call runs, that only runnable calls hold permits.
 func (rt *callRuntime) checkPermits(last *Link) {
-	if len(rt.runnable) == 0 && rt.api.PlacesTaken() > 0 {
-		rt.fail(last, invariantPermits, "after it blocked, %d calls hold or await a permit, but none is runnable", rt.api.PlacesTaken())
+	if len(rt.runnable) == 0 && rt.api.PermitsInUse() > 0 {
+		rt.fail(last, invariantPermits, "after it blocked, %d calls hold or await a permit, but none is runnable", rt.api.PermitsInUse())
 	}
 }
 
@@ -259,7 +259,7 @@ const maxInterleavedCalls = 6
 // interleave runs other calls in the middle of an offloaded one, as other CPUs would. They then
 // find its permit taken.
 func (rt *callRuntime) interleave(l *Link) {
-	if !l.offloaded || !rt.process.Seat.Cluster.Setup.Rough.On {
+	if !l.offloaded || !rt.process.Replica.Cluster.Setup.Rough.On {
 		return
 	}
 	rt.computeTime += rt.rng.Duration(0, 600*time.Microsecond)
@@ -273,7 +273,7 @@ func (rt *callRuntime) Close() {
 	rt.closing = true
 	rt.EndTurn() // its last turn may still be open
 	for _, wait := range rt.unanswered() {
-		rt.fail(wait.link, PromiseAnswered, "%s has no result, and the member has stopped", wait.name)
+		rt.fail(wait.link, InvariantAnswered, "%s has no result, and the member has stopped", wait.name)
 	}
 	for _, l := range rt.activeCalls() {
 		l.wake()
@@ -317,7 +317,7 @@ func (rt *callRuntime) describeLeaks() string {
 	if rt.budget.Budget != nil && rt.holdsResponses() {
 		return "memory for responses"
 	}
-	if n := rt.api.PlacesTaken(); n > 0 {
+	if n := rt.api.PermitsInUse(); n > 0 {
 		return fmt.Sprintf("%d held or awaited permits", n)
 	}
 	return ""
@@ -331,12 +331,12 @@ const (
 )
 
 func (rt *callRuntime) fail(l *Link, invariant, format string, args ...any) {
-	s, f := rt.process.Seat, &cluster.Failure{Promise: invariant}
+	s, f := rt.process.Replica, &cluster.Failure{Invariant: invariant}
 	subject := "a finished call"
 	if l != nil {
 		subject = fmt.Sprintf("the call %s of client %d", l.method.Path, l.conn.ID)
 		f.Clients = []int{l.conn.ID}
 	}
-	f.Story = fmt.Sprintf("%s at %s: %s", subject, s.Name, fmt.Sprintf(format, args...))
+	f.Message = fmt.Sprintf("%s at %s: %s", subject, s.Name, fmt.Sprintf(format, args...))
 	s.Cluster.Fail(f)
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -32,7 +32,7 @@ type Session struct {
 // AddSession adds a session, which is idle until Open or Grant.
 func (cl *Clients) AddSession(name string, id int) *Session {
 	c := cl.Add()
-	s := &Session{Client: c, Calls: &Connection{Run: cl, ID: id, Chance: cl.World.Stream(name), At: c.At, Who: c.Who}}
+	s := &Session{Client: c, Calls: &Connection{Run: cl, ID: id, Rand: cl.World.Stream(name), At: c.At, Who: c.Who}}
 	cl.Sessions = append(cl.Sessions, s)
 	return s
 }
@@ -46,7 +46,7 @@ func (s *Session) Ask(group string, r proto.Message, done func(op int, ok bool))
 
 // Open grants a random lease, and starts to keep it alive.
 func (s *Session) Open(done func(ok bool)) {
-	c := s.Chance
+	c := s.Rand
 	request := &pb.LeaseGrantRequest{TTL: drawLeaseTTL(&s.Run.Setup, c)}
 	if c.Permille(200) {
 		request.ID = c.Between(1, 1<<40)
@@ -60,8 +60,8 @@ func (s *Session) Open(done func(ok bool)) {
 
 // Grant requests a lease, and starts to keep it alive.
 func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
-	s.Lease = &leases.Record{Client: s.Client.ID, ID: request.ID, TTL: request.TTL, Asked: request,
-		Grant: leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
+	s.Lease = &leases.Record{Client: s.Client.ID, ID: request.ID, TTL: request.TTL, Request: request,
+		Grant: leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
 	rec := s.Lease
 	s.Run.Leases = append(s.Run.Leases, rec)
 	s.Gone = false
@@ -72,11 +72,11 @@ func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 			resp := o.Response.(*pb.LeaseGrantResponse)
 			rec.ID, rec.TTL, rec.Index, rec.Position = resp.GetID(), resp.GetTTL(), o.Index, o.Position
 			rec.Grant.Until = s.Run.Now()
-			rec.Grant.Outcome = linearizability.Answered
+			rec.Grant.Outcome = linearizability.Succeeded
 			s.startKeepAlive()
-		} else if o.Outcome == linearizability.Refused {
+		} else if o.Outcome == linearizability.Rejected {
 			rec.Grant.Until = s.Run.Now()
-			rec.Grant.Outcome = linearizability.Refused
+			rec.Grant.Outcome = linearizability.Rejected
 		}
 		done(ok)
 	})
@@ -91,9 +91,9 @@ func (s *Session) startKeepAlive() {
 
 func (s *Session) scheduleRenewal(generation int, rec *leases.Record, urgent bool) {
 	ttl := time.Duration(rec.TTL) * time.Second
-	wait := s.Calls.Chance.Duration(ttl/6, ttl/2)
+	wait := s.Calls.Rand.Duration(ttl/6, ttl/2)
 	if urgent {
-		wait = s.Calls.Chance.Duration(0, 300*time.Millisecond)
+		wait = s.Calls.Rand.Duration(0, 300*time.Millisecond)
 	}
 	s.Run.World.After(wait, world.Client, func() {
 		if s.Keeping && s.generation == generation && !s.Run.Quiet {
@@ -107,13 +107,13 @@ func (s *Session) scheduleRenewal(generation int, rec *leases.Record, urgent boo
 const UnknownFor = 90 * time.Second
 
 func (s *Session) renew(generation int, rec *leases.Record) {
-	s.RenewOnce(rec, func(act *leases.Answer) {
+	s.RenewOnce(rec, func(act *leases.TTLCall) {
 		urgent := false
 		switch {
 		case act.Outcome == linearizability.Unknown:
-			s.Calls.Move()
+			s.Calls.SwitchEndpoint()
 			urgent = true
-		case act.Outcome == linearizability.Refused:
+		case act.Outcome == linearizability.Rejected:
 			s.Gone = true
 			s.Keeping = false
 			return
@@ -123,12 +123,12 @@ func (s *Session) renew(generation int, rec *leases.Record) {
 }
 
 // RenewOnce sends one renewal, and calls done with its outcome.
-func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.Answer)) {
+func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.TTLCall)) {
 	index := len(rec.Renewals)
 	requestedAt := s.Run.Now()
-	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
-		Asked: requestedAt, Until: requestedAt + int64(UnknownFor), Outcome: linearizability.Unknown}})
-	timeout := s.Calls.Chance.Duration(300*time.Millisecond, 3*time.Second)
+	rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{
+		SentAt: requestedAt, Until: requestedAt + int64(UnknownFor), Outcome: linearizability.Unknown}})
+	timeout := s.Calls.Rand.Duration(300*time.Millisecond, 3*time.Second)
 	r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
 	s.Calls.Invoke(timeout, r, func(reply Reply) {
 		resp, _ := reply.Value.(*pb.LeaseKeepAliveResponse)
@@ -139,23 +139,23 @@ func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.Answer)) {
 }
 
 // Renewed records the outcome of a renewal. resp is nil if no response arrived.
-func (s *Session) Renewed(rec *leases.Record, act *leases.Answer, reply Reply, resp *pb.LeaseKeepAliveResponse) {
-	requestedAt := act.Asked
+func (s *Session) Renewed(rec *leases.Record, act *leases.TTLCall, reply Reply, resp *pb.LeaseKeepAliveResponse) {
+	requestedAt := act.SentAt
 	switch {
 	case resp == nil:
-		s.logf(rec, "gets no response to its renewal of lease %x, requested at %s: %v", rec.ID, linearizability.Clock(requestedAt), reply.Value)
+		s.logf(rec, "gets no response to its renewal of lease %x, requested at %s: %v", rec.ID, linearizability.FormatTime(requestedAt), reply.Value)
 	default:
-		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Answered, resp.GetTTL(), resp.GetHeader().GetRevision()
+		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Succeeded, resp.GetTTL(), resp.GetHeader().GetRevision()
 		if resp.GetTTL() == 0 {
-			act.Outcome = linearizability.Refused
+			act.Outcome = linearizability.Rejected
 			s.logf(rec, "learns that lease %x is gone", rec.ID)
 			break
 		}
 		s.Run.Counts.Renewed++
-		s.logf(rec, "has renewed lease %x, requested at %s: %d s", rec.ID, linearizability.Clock(requestedAt), resp.GetTTL())
+		s.logf(rec, "has renewed lease %x, requested at %s: %d s", rec.ID, linearizability.FormatTime(requestedAt), resp.GetTTL())
 	}
 	if reply.Refused { // no member has seen it
-		act.Asked = leases.Forever
+		act.SentAt = leases.Forever
 		act.Until = leases.Forever
 	}
 }
@@ -167,31 +167,31 @@ func (s *Session) logf(rec *leases.Record, format string, args ...any) {
 	}
 }
 
-// Look calls LeaseTimeToLive for the session's lease.
-func (s *Session) Look() {
+// TimeToLive calls LeaseTimeToLive for the session's lease.
+func (s *Session) TimeToLive() {
 	if s.Lease.ID != 0 {
-		s.LookAt(s.Lease, true)
+		s.TimeToLiveOf(s.Lease, true)
 	}
 }
 
-// LookAt calls LeaseTimeToLive for a lease, optionally with its keys.
-func (s *Session) LookAt(rec *leases.Record, keys bool) {
+// TimeToLiveOf calls LeaseTimeToLive for a lease, optionally with its keys.
+func (s *Session) TimeToLiveOf(rec *leases.Record, keys bool) {
 	requestedAt, called := s.Run.Now(), s.Run.Stamp()
 	s.Calls.Invoke(4*time.Second, &pb.LeaseTimeToLiveRequest{ID: rec.ID, Keys: keys}, func(reply Reply) {
 		resp, ok := reply.Value.(*pb.LeaseTimeToLiveResponse)
 		if !ok {
 			return
 		}
-		a := leases.Answer{Act: leases.Act{Asked: requestedAt, Until: s.Run.Now(), Outcome: linearizability.Answered}, TTL: resp.GetGrantedTTL(), Remaining: resp.GetTTL(),
+		a := leases.TTLCall{TimedCall: leases.TimedCall{SentAt: requestedAt, Until: s.Run.Now(), Outcome: linearizability.Succeeded}, TTL: resp.GetGrantedTTL(), Remaining: resp.GetTTL(),
 			WithKeys: keys, Call: called, Return: s.Run.Stamp(), Revision: resp.GetHeader().GetRevision()}
 		for _, key := range resp.GetKeys() {
 			a.Keys = append(a.Keys, string(key))
 		}
 		if resp.GetTTL() < 0 {
-			a.Outcome = linearizability.Refused
+			a.Outcome = linearizability.Rejected
 		}
-		s.logf(rec, "learns that lease %x has %d of %d s left, requested at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), linearizability.Clock(requestedAt))
-		rec.Looks = append(rec.Looks, a)
+		s.logf(rec, "learns that lease %x has %d of %d s left, requested at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), linearizability.FormatTime(requestedAt))
+		rec.TimeToLives = append(rec.TimeToLives, a)
 	})
 }
 
@@ -206,18 +206,18 @@ func (s *Session) Revoke(done func()) {
 	s.Abandon()
 	rec := s.Lease
 	index := len(rec.Revokes)
-	rec.Revokes = append(rec.Revokes, leases.Act{Asked: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown})
+	rec.Revokes = append(rec.Revokes, leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown})
 	s.Ask("", &pb.LeaseRevokeRequest{ID: rec.ID}, func(op int, ok bool) {
 		act, o := &rec.Revokes[index], &s.Run.History[op]
 		switch {
 		case ok:
 			act.Until = s.Run.Now()
-			act.Outcome = linearizability.Answered
+			act.Outcome = linearizability.Succeeded
 			act.Index = o.Index
 			act.Position = o.Position
-		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == linearizability.Refused:
+		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == linearizability.Rejected:
 			act.Until = s.Run.Now()
-			act.Outcome = linearizability.Refused
+			act.Outcome = linearizability.Rejected
 		}
 		done()
 	})
@@ -242,7 +242,7 @@ type randSource interface {
 // LeaseIDs returns the ids of all granted leases, in order.
 func (cl *Clients) LeaseIDs() (ids []int64) {
 	for _, rec := range cl.Leases {
-		if rec.Grant.Outcome == linearizability.Answered {
+		if rec.Grant.Outcome == linearizability.Succeeded {
 			ids = append(ids, rec.ID)
 		}
 	}
@@ -270,8 +270,8 @@ func (s *Session) List() {
 func (cl *Clients) EndRenewals() {
 	for _, lease := range cl.Leases {
 		for i := range lease.Renewals {
-			if a := &lease.Renewals[i]; a.Asked <= cl.Now() {
-				a.Until = min(a.Until, max(cl.Now(), a.Asked+int64(2*cl.Setup.RequestTimeout())))
+			if a := &lease.Renewals[i]; a.SentAt <= cl.Now() {
+				a.Until = min(a.Until, max(cl.Now(), a.SentAt+int64(2*cl.Setup.RequestTimeout())))
 			}
 		}
 	}

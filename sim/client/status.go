@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 )
 
 // statusChecker checks the members' reports about themselves against the simulator's knowledge.
@@ -18,7 +18,7 @@ type statusChecker struct {
 	leaderByTerm map[uint64]uint64 // never iterated
 }
 
-const invariantStatus = "a member tells the truth about itself"
+const invariantStatus = "a member reports its status correctly"
 
 // callStart is a member's state when a call started.
 type callStart struct {
@@ -37,7 +37,7 @@ func (c *statusChecker) captureStart(process *cluster.Process) callStart {
 
 // checkResponse checks a response as the member sends it, in a turn. index is the applied index of
 // the state that it was read from, or 0 if unknown.
-func (c *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, start callStart) {
+func (c *statusChecker) checkResponse(s *cluster.Replica, value any, index uint64, start callStart) {
 	m, ok := value.(proto.Message)
 	if !ok || s.Process == nil {
 		return
@@ -68,9 +68,9 @@ func (c *statusChecker) checkResponse(s *cluster.Seat, value any, index uint64, 
 	}
 }
 
-func (c *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf func(string, ...any)) {
-	applied := c.run.Checks.Reached(s.Process)
-	roster := c.run.Rosters.At(applied)
+func (c *statusChecker) checkStatus(s *cluster.Replica, r *pb.StatusResponse, failf func(string, ...any)) {
+	applied := c.run.Checks.AppliedIndex(s.Process)
+	roster := c.run.Memberships.At(applied)
 	leaderless := slices.Contains(r.GetErrors(), "etcdserver: no leader")
 	switch {
 	case r.GetRaftTerm() != r.GetHeader().GetRaftTerm():
@@ -83,8 +83,8 @@ func (c *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf
 		failf("the leader of term %d is %x", r.GetRaftTerm(), c.leaderByTerm[r.GetRaftTerm()])
 	case leaderless && r.GetLeader() != 0:
 		failf("its errors and its leader contradict each other")
-	case r.GetDbSizeQuota() != c.run.Gate.Limits.QuotaBytes:
-		failf("its quota is %d", c.run.Gate.Limits.QuotaBytes)
+	case r.GetDbSizeQuota() != c.run.Admitter.Limits.QuotaBytes:
+		failf("its quota is %d", c.run.Admitter.Limits.QuotaBytes)
 	case applied > 0 && r.GetIsLearner() != roster.ListsAsLearner(uint64(s.Peer.ID)):
 		failf("its learner flag is wrong")
 	}
@@ -92,8 +92,8 @@ func (c *statusChecker) checkStatus(s *cluster.Seat, r *pb.StatusResponse, failf
 
 // checkMemberList checks a member list against the membership at index. The list must also reflect
 // the client URLs that the member has published.
-func (c *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResponse, index uint64, published int, failf func(string, ...any)) {
-	roster := c.run.Rosters.At(index)
+func (c *statusChecker) checkMemberList(from *cluster.Replica, r *pb.MemberListResponse, index uint64, published int, failf func(string, ...any)) {
+	roster := c.run.Memberships.At(index)
 	if len(r.GetMembers()) != len(roster.Voters)+len(roster.Learners) {
 		failf("after entry %d there are voters %x and learners %x", index, roster.Voters, roster.Learners)
 	}
@@ -106,8 +106,8 @@ func (c *statusChecker) checkMemberList(from *cluster.Seat, r *pb.MemberListResp
 		return // peer URLs change too
 	}
 	for _, m := range r.GetMembers() {
-		if !slices.ContainsFunc(c.run.Seats, func(s *cluster.Seat) bool {
-			return uint64(s.Peer.ID) == m.GetID() && s.Peer.Name == m.GetName() && (c.run.Setup.Ways || slices.Equal(s.Peer.PeerURLs, m.GetPeerURLs())) && !m.GetIsLearner()
+		if !slices.ContainsFunc(c.run.Replicas, func(s *cluster.Replica) bool {
+			return uint64(s.Peer.ID) == m.GetID() && s.Peer.Name == m.GetName() && (c.run.Setup.DialByAddress || slices.Equal(s.Peer.PeerURLs, m.GetPeerURLs())) && !m.GetIsLearner()
 		}) {
 			failf("there is no member %v", m)
 		}

@@ -6,55 +6,55 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/requests"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/check/verdict"
 )
 
-// Calm is the steady-state phase: clients keep working, with no faults, no lost messages and a
+// FaultFree is the steady-state phase: clients keep working, with no faults, no lost messages and a
 // stable leader. Every response must then arrive within a bound. No other phase can distinguish a
 // response that is never sent from one lost to a fault.
-type Calm struct {
-	linearizability.Calm
-	On      bool
-	OpsMost int // limit on the length of the whole history
-	waits   []requests.Wait
+type FaultFree struct {
+	linearizability.FaultFreePeriod
+	On     bool
+	MaxOps int // limit on the length of the whole history
+	waits  []requests.Wait
 	// Stalls is when a member's brief pause ends, or 0.
 	Stalls int64
 }
 
 const (
-	// CalmWithin is the latency bound. It need not cover retransmission after an election timeout,
+	// FaultFreeWithin is the latency bound. It need not cover retransmission after an election timeout,
 	// as no message is lost. The worst case is several consecutive WAL writes on the slow disks of
 	// two members.
-	CalmWithin = 3 * time.Second
-	// CalmOps is the maximum number of requests in the phase.
-	CalmOps = 80
+	FaultFreeWithin = 3 * time.Second
+	// FaultFreeOps is the maximum number of requests in the phase.
+	FaultFreeOps = 80
 )
 
 // extendTimeout returns a client's timeout d, extended in the steady state to outlast the latency
 // bound and any member's pause.
-func (c *Calm) extendTimeout(now int64, d time.Duration) time.Duration {
+func (c *FaultFree) extendTimeout(now int64, d time.Duration) time.Duration {
 	if !c.On {
 		return d
 	}
-	return max(d, time.Duration(max(c.Stalls-now, 0))+CalmWithin+time.Second)
+	return max(d, time.Duration(max(c.Stalls-now, 0))+FaultFreeWithin+time.Second)
 }
 
 // recordReply records a call's latency and outcome.
-func (c *Calm) recordReply(call *Call, reply Reply, now int64) {
-	if !c.On || call.startedAt < c.From || call.waitsForClients || call.Hasty {
+func (c *FaultFree) recordReply(call *Call, reply Reply, now int64) {
+	if !c.On || call.startedAt < c.From || call.waitsForClients || call.ShortTimeout {
 		return
 	}
-	w := requests.Wait{What: fmt.Sprintf("a call of client %d at %s", call.conn.ID, call.To.Name), Asked: call.startedAt, Ended: now, Came: reply.Got || reply.Refused}
+	w := requests.Wait{Description: fmt.Sprintf("a call of client %d at %s", call.conn.ID, call.To.Name), SentAt: call.startedAt, EndedAt: now, Responded: reply.Got || reply.Refused}
 	switch v := reply.Value.(type) {
 	case error:
-		w.Refuse = v
+		w.Err = v
 	case Answer:
-		w.Refuse = v.Err
+		w.Err = v.Err
 	}
-	if verdict.StalledDisk.If(&call.conn.Run.Counts, reply.diskStalled && w.Refuse != nil) {
+	if verdict.StalledDisk.If(&call.conn.Run.Counts, reply.diskStalled && w.Err != nil) {
 		// even a healthy disk can be that slow; the member then refuses reads early, so that
 		// clients fail over
-		w.Refuse = nil
+		w.Err = nil
 	}
 	c.waits = append(c.waits, w)
 }

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 )
 
 func (a Answer) String() string {
@@ -23,7 +23,7 @@ func (a Answer) String() string {
 func OutcomeText(reply Reply) string {
 	switch v := reply.Value.(type) {
 	case proto.Message:
-		return linearizability.Text(v)
+		return linearizability.FormatMessage(v)
 	case error:
 		return v.Error()
 	}

@@ -3,23 +3,23 @@ package client
 import (
 	"encoding/binary"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 const invariantTrace = "an entry carries the trace ID of one of its traced requests"
 
-// traces gives puts a trace ID, as netio/door does for sampled calls, and finds it in the Raft log.
+// traces gives puts a trace ID, as netio/apiserver does for sampled calls, and finds it in the Raft log.
 type traces struct {
 	rng *prng.Source
 	// Neither map is iterated. byIndex omits entries whose format has no trace IDs.
-	issued  map[statemachine.TraceID]bool
-	byIndex map[uint64]statemachine.TraceID
+	issued  map[logentry.TraceID]bool
+	byIndex map[uint64]logentry.TraceID
 }
 
 // newTraces returns nil except in half of the runs of the kind "clients".
@@ -28,11 +28,11 @@ func newTraces(cl *Clients) *traces {
 	if cl.Setup.Kind != setup.KindClients || rng.Permille(500) {
 		return nil
 	}
-	t := &traces{rng: rng, issued: map[statemachine.TraceID]bool{},
-		byIndex: map[uint64]statemachine.TraceID{}}
-	cl.On.Committed.Add(func(_ *cluster.Process, e node.LogEntry) {
-		if statemachine.Needs(e.Data) >= format.Envelopes {
-			t.byIndex[e.Index] = statemachine.TraceOf(e.Data)
+	t := &traces{rng: rng, issued: map[logentry.TraceID]bool{},
+		byIndex: map[uint64]logentry.TraceID{}}
+	cl.On.Committed.Add(func(_ *cluster.Process, e core.LogEntry) {
+		if logentry.Needs(e.Data) >= format.ProposalHeaders {
+			t.byIndex[e.Index] = logentry.TraceOf(e.Data)
 		}
 	})
 	return t
@@ -44,11 +44,11 @@ func (t *traces) sample(need call.Need) bool {
 	if t == nil || !isPut || t.rng.Permille(500) {
 		return false
 	}
-	var id statemachine.TraceID
+	var id logentry.TraceID
 	binary.BigEndian.PutUint64(id[:8], t.rng.Uint64())
 	binary.BigEndian.PutUint64(id[8:], t.rng.Uint64())
 	t.issued[id] = true
-	id.Note(need.Request)
+	id.Attach(need.Request)
 	return true
 }
 

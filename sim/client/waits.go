@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/sim/check/verdict"
 )
 
-// PromiseAnswered is an invariant that holds under all faults. It is checked between a call and its
-// member, so a client's timeout hides no violation.
-const PromiseAnswered = "what a member has taken is answered or refused"
+// InvariantAnswered is an invariant that holds under all faults. It is checked between a call and
+// its member, so a client's timeout hides no violation.
+const InvariantAnswered = "what a member has taken is answered or refused"
 
 // waitTracker tracks the calls' waits for one process of a member.
 type waitTracker struct {
@@ -36,7 +36,7 @@ func waitBound(need call.Need) (name string, timeouts int) {
 	switch need.Kind {
 	case call.Renew, call.TimeToLive:
 		return "a lease request", 1
-	case call.AwaitLeader, call.HandOver:
+	case call.AwaitLeader, call.TransferLeadership:
 		return "a wait for a leader", 1
 	case call.Linearize:
 		return "a read", 2
@@ -70,7 +70,7 @@ func (rt *callRuntime) trackWait(l *Link, need call.Need) (answered func()) {
 		wait.answered = true
 		l.pendingWaits--
 		if l.pendingWaits == 0 && l.waiting && !l.scheduled && !l.finished && rt.running == nil {
-			rt.fail(l, PromiseAnswered, "the member has delivered its result, but the call was not woken")
+			rt.fail(l, InvariantAnswered, "the member has delivered its result, but the call was not woken")
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (rt *callRuntime) checkPendingWaits() {
 		waited := rt.runTime - wait.startedAt
 		overdue := waited > wait.timeout+time.Second
 		if overdue && !verdict.UnboundedWait.If(&rt.clients.Counts, wait.unbounded) {
-			rt.fail(wait.link, PromiseAnswered, "%s has no result after the member has run for %v",
+			rt.fail(wait.link, InvariantAnswered, "%s has no result after the member has run for %v",
 				wait.name, waited.Round(time.Millisecond))
 		}
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Watcher is a client with one watch stream at a time. When the stream breaks, it resumes its
@@ -39,12 +39,12 @@ type Watcher struct {
 func (cl *Clients) AddWatchers() {
 	for id := range cl.Setup.Watchers {
 		name := string(rune('A' + id))
-		w := &Watcher{Connection: Connection{Run: cl, ID: WatcherIDs + id, Chance: cl.World.Stream("watcher " + name)},
+		w := &Watcher{Connection: Connection{Run: cl, ID: WatcherIDs + id, Rand: cl.World.Stream("watcher " + name)},
 			Packs: cl.World.Stream("packs " + name), workload: workload.New(cl.Setup.Mix, cl.World.Stream("watches "+name))}
 		w.Retries = cl.Setup.WatchersRetry
 		cl.ActAs(&w.Connection, "watcher "+name, append([]string{StaffUser, RootUser}, Guests...)...)
 		cl.Watchers = append(cl.Watchers, w)
-		w.At = cl.Seats[w.Chance.Intn(len(cl.Seats))]
+		w.At = cl.Replicas[w.Rand.Intn(len(cl.Replicas))]
 		w.scheduleConnect()
 		w.ActSoon()
 	}
@@ -60,15 +60,15 @@ const (
 
 // scheduleConnect connects after a delay, to the same member or another.
 func (w *Watcher) scheduleConnect() {
-	wait := w.Chance.Duration(0, time.Second)
+	wait := w.Rand.Duration(0, time.Second)
 	if w.Run.Healed {
-		wait = w.Chance.Duration(0, 200*time.Millisecond)
+		wait = w.Rand.Duration(0, 200*time.Millisecond)
 	}
 	w.Run.World.After(wait, world.Client, func() {
-		if w.Chance.Permille(500) || w.At.Absent || Deserted(w.At) {
-			w.At = w.Run.Seats[w.Chance.Intn(len(w.Run.Seats))]
+		if w.Rand.Permille(500) || w.At.Absent || ClientsAvoid(w.At) {
+			w.At = w.Run.Replicas[w.Rand.Intn(len(w.Run.Replicas))]
 		}
-		if w.At.Process == nil || w.At.Host.Paused() || !Serves(w.At) || Deserted(w.At) {
+		if w.At.Process == nil || w.At.Host.Paused() || !Serves(w.At) || ClientsAvoid(w.At) {
 			w.scheduleConnect()
 			return
 		}
@@ -85,7 +85,7 @@ func (w *Watcher) connect() {
 	w.toResume = nil
 	for _, old := range resume {
 		r := proto.CloneOf(old.Request)
-		r.StartRevision = old.Next()
+		r.StartRevision = old.NextRevision()
 		r.WatchId = 0
 		w.Create(r, old)
 	}
@@ -96,10 +96,10 @@ func (w *Watcher) connect() {
 
 // monitor polls the stream, and disconnects once it is broken or clients avoid its member.
 func (w *Watcher) monitor(s *watchStream) {
-	s.Look(func() {
+	s.Poll(func() {
 		switch {
 		case w.Stream != s:
-		case !s.Stands() || Deserted(s.To):
+		case !s.IsLive() || ClientsAvoid(s.To):
 			w.disconnect()
 		default:
 			w.monitor(s)
@@ -114,7 +114,7 @@ func (w *Watcher) disconnect() {
 	s.Close()
 	for _, rec := range s.Records {
 		rec.Live = false
-		if rec.CancelCall == 0 && !rec.Wrong() && !s.Ended[rec] && w.Chance.Permille(800) {
+		if rec.CancelCall == 0 && !rec.IsInvalid() && !s.Ended[rec] && w.Rand.Permille(800) {
 			w.toResume = append(w.toResume, rec)
 		}
 	}
@@ -126,7 +126,7 @@ func (w *Watcher) disconnect() {
 
 // ActSoon repeats random watch actions until Clients.Ended.
 func (w *Watcher) ActSoon() {
-	w.Run.World.After(w.Chance.Duration(0, 3*time.Second), world.Client, func() {
+	w.Run.World.After(w.Rand.Duration(0, 3*time.Second), world.Client, func() {
 		if w.Run.Ended() {
 			return
 		}
@@ -137,11 +137,11 @@ func (w *Watcher) ActSoon() {
 	})
 }
 
-// WatchesMost is the maximum number of watches on a stream.
-const WatchesMost = 10
+// MaxWatches is the maximum number of watches on a stream.
+const MaxWatches = 10
 
 func (w *Watcher) act() {
-	s, c := w.Stream, w.Chance
+	s, c := w.Stream, w.Rand
 	switch c.Weighted([]int{5, 3, 1, 1, 4, 2, 2}) {
 	case 0:
 		for range 1 + c.Weighted([]int{4, 2, 1, 1}) {
@@ -159,7 +159,7 @@ func (w *Watcher) act() {
 	case 3:
 		s.send(cancelRequest(earlyCancelIDBase)) // no such watch, so no response
 	case 4:
-		for range 1 + len(s.record.ProgressAsked)%3 { // also several in a row
+		for range 1 + len(s.record.ProgressRequests)%3 { // also several in a row
 			s.AskProgress()
 		}
 	case 5:
@@ -174,19 +174,19 @@ func (w *Watcher) act() {
 // ended the old watch, the new one gets the id, and a cancel would hit it.
 func (s *watchStream) isIDRequested(id int64) bool {
 	return id != 0 && slices.ContainsFunc(s.Records, func(rec *watches.Record) bool {
-		return len(rec.Told) == 0 && rec.Request.GetWatchId() == id
+		return len(rec.Responses) == 0 && rec.Request.GetWatchId() == id
 	})
 }
 
 // createRandom creates a random watch, unless the stream is full.
 func (w *Watcher) createRandom() {
 	s := w.Stream
-	if s.Live() >= WatchesMost {
+	if s.Live() >= MaxWatches {
 		return
 	}
 	var taken []int64
 	for _, rec := range s.Records {
-		if rec.Live && len(rec.Told) > 0 {
+		if rec.Live && len(rec.Responses) > 0 {
 			taken = append(taken, s.idOf(rec))
 		}
 	}
@@ -217,19 +217,19 @@ func (w *Watcher) Create(r *pb.WatchCreateRequest, resumes *watches.Record) {
 // handleResponse records a response on the current stream.
 func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, applied uint64) {
 	r := w.Run
-	told := watches.Told{Stamp: r.Stamp(), Response: resp, Time: r.Now(), From: from, Applied: applied}
+	told := watches.Received{Stamp: r.Stamp(), Response: resp, Time: r.Now(), From: from, Applied: applied}
 	r.World.Note(world.Judged, uint64(s.To.Peer.ID), uint64(resp.GetWatchId()), hashOf(resp))
 	s.logResponse(resp)
 	if w.Heard != nil {
 		w.Heard(resp)
 	}
 	w.seenRevision = max(w.seenRevision, resp.GetHeader().GetRevision())
-	r.Counts.Told += uint64(len(resp.GetEvents()))
+	r.Counts.WatchEvents += uint64(len(resp.GetEvents()))
 	s.countPacks(resp)
 	if resp.GetCreated() {
 		rec := s.pending[0]
 		s.pending = s.pending[1:]
-		rec.Told = append(rec.Told, told)
+		rec.Responses = append(rec.Responses, told)
 		if resp.GetCanceled() {
 			rec.Live, s.Ended[rec] = false, true
 			w.handleInvalidToken(s, resp)
@@ -239,7 +239,7 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 		// response. A cancel of the old watch then cancels this one.
 		if old := s.byID[resp.GetWatchId()]; s.Ended[old] && old.CancelCall > rec.Call && rec.CancelCall == 0 {
 			rec.CancelCall = old.CancelCall
-			rec.CancelAsked = old.CancelAsked
+			rec.CancelSentAt = old.CancelSentAt
 			rec.Live = false
 		}
 		s.byID[resp.GetWatchId()] = rec
@@ -247,32 +247,32 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 	}
 	if resp.GetWatchId() == -1 {
 		for _, rec := range s.Records {
-			if len(rec.Told) > 0 && !s.Ended[rec] {
-				rec.Told = append(rec.Told, told)
+			if len(rec.Responses) > 0 && !s.Ended[rec] {
+				rec.Responses = append(rec.Responses, told)
 			}
 		}
 		return
 	}
 	rec := s.byID[resp.GetWatchId()]
-	if rec != nil && rec.Release(told) {
+	if rec != nil && rec.RecordCancelResponse(told) {
 		return
 	}
 	if rec == nil || s.Ended[rec] {
-		r.Fail(&cluster.Failure{Promise: "watch: a response has its watch", Story: "there is no watch " + linearizability.Text(resp)})
+		r.Fail(&cluster.Failure{Invariant: "watch: a response has its watch", Message: "there is no watch " + linearizability.FormatMessage(resp)})
 		return
 	}
-	rec.Told = append(rec.Told, told)
+	rec.Responses = append(rec.Responses, told)
 	if resp.GetCanceled() {
 		rec.Live, s.Ended[rec] = false, true
 		w.handleInvalidToken(s, resp)
 		w.maybeResumeElsewhere(s, rec, resp.GetCancelReason())
 		if resp.GetCompactRevision() > 0 {
-			r.Counts.Overtaken++
-			if len(rec.Told) > 2 && len(rec.Told[len(rec.Told)-2].Response.GetEvents()) > 0 {
-				r.Counts.OvertakenWithin++
+			r.Counts.WatchesCompacted++
+			if len(rec.Responses) > 2 && len(rec.Responses[len(rec.Responses)-2].Response.GetEvents()) > 0 {
+				r.Counts.WatchesCompactedInCatchUp++
 			}
 		}
-		if resp.GetCompactRevision() > 0 && w.Heard == nil && w.Chance.Permille(700) && !r.Quiet {
+		if resp.GetCompactRevision() > 0 && w.Heard == nil && w.Rand.Permille(700) && !r.Quiet {
 			if rec.CancelCall == 0 && len(s.Records)%2 == 0 { // as etcd's Go client does
 				s.cancel(rec, resp.GetWatchId())
 			}
@@ -290,7 +290,7 @@ func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
 	for _, authErr := range []error{rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty} {
 		if resp.GetCancelReason() == authErr.Error() && w.Who != nil {
 			w.Who.Heard(authErr)
-			w.Run.World.After(w.Chance.Duration(0, time.Second), world.Client, func() {
+			w.Run.World.After(w.Rand.Duration(0, time.Second), world.Client, func() {
 				if w.Stream == s && !w.followsPlan {
 					w.disconnect()
 				}
@@ -304,14 +304,14 @@ func (w *Watcher) handleInvalidToken(s *watchStream, resp *pb.WatchResponse) {
 // its state.
 func (w *Watcher) maybeResumeElsewhere(s *watchStream, rec *watches.Record, reason string) {
 	damaged := s.To.ValuesDamaged && strings.Contains(reason, unreadableReason)
-	memberBehind := reason == watches.Behind && s.credential.Token != ""
+	memberBehind := reason == watches.ReasonNoLeader && s.credential.Token != ""
 	// watchStream.onStepped checks that a cancellation for lack of memory is justified.
 	if !damaged && !memberBehind && !strings.Contains(reason, noMemoryReason) {
 		return
 	}
-	rec.Unread = true
+	rec.ReadFailed = true
 	w.toResume = append(w.toResume, rec)
-	w.Run.World.After(w.Chance.Duration(0, time.Second), world.Client, func() {
+	w.Run.World.After(w.Rand.Duration(0, time.Second), world.Client, func() {
 		if w.Stream == s {
 			w.disconnect()
 		}
@@ -341,7 +341,7 @@ func (c *Client) WatchKeyUntilEnd(
 	key []byte, onResponse func(*pb.WatchResponse),
 ) (cancel func(), open func() bool) {
 	r := c.Run
-	w := &Watcher{Connection: c.Connection, Packs: c.Chance, Heard: onResponse, noReconnect: true}
+	w := &Watcher{Connection: c.Connection, Packs: c.Rand, Heard: onResponse, noReconnect: true}
 	r.Watchers = append(r.Watchers, w)
 	w.Stream = NewWatchStream(w)
 	w.Create(&pb.WatchCreateRequest{Key: key}, nil)
@@ -351,5 +351,5 @@ func (c *Client) WatchKeyUntilEnd(
 			w.disconnect()
 		}
 	}
-	return cancel, func() bool { return w.Stream != nil && w.Stream.Stands() }
+	return cancel, func() bool { return w.Stream != nil && w.Stream.IsLive() }
 }

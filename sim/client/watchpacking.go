@@ -18,7 +18,7 @@ type packingChecker struct {
 // the step.
 func (p *packingChecker) check(before []watch.Cursor, out []watch.Response, more bool) (problem string) {
 	for _, r := range out {
-		live := slices.ContainsFunc(before, func(c watch.Cursor) bool { return c.Watch == r.WatchID && c.Level })
+		live := slices.ContainsFunc(before, func(c watch.Cursor) bool { return c.Watch == r.WatchID && c.Synced })
 		if !live || len(r.Events) == 0 || p.responses >= p.farBehind {
 			continue
 		}

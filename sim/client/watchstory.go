@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 )
 
 // serverWatches mirrors the member's side of a watch stream for the story: the watch behind each
@@ -38,8 +38,8 @@ type watchScan struct {
 
 // describeOmitted describes the events in these revisions that the watch should have received, but
 // did not.
-func (s *watchScan) describeOmitted(t *linearizability.Truth) string {
-	events := watches.LeftOut(t, s.watch, s.first, s.last, s.sent)
+func (s *watchScan) describeOmitted(t *linearizability.CommittedLog) string {
+	events := watches.MissedEvents(t, s.watch, s.first, s.last, s.sent)
 	if len(events) == 0 {
 		return ""
 	}
@@ -55,7 +55,7 @@ func eventsText(events []*mvccpb.Event) string {
 	}
 	var texts []string
 	for _, e := range events[:min(len(events), maxEventsShown)] {
-		texts = append(texts, linearizability.Text(e))
+		texts = append(texts, linearizability.FormatMessage(e))
 	}
 	if more := len(events) - maxEventsShown; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
@@ -80,7 +80,7 @@ func (s *watchStream) logCancel(rec *watches.Record) {
 
 // responseText formats a response without its watch id.
 func responseText(resp *pb.WatchResponse) string {
-	return strings.TrimPrefix(linearizability.Text(resp), fmt.Sprintf("watch %d ", resp.GetWatchId()))
+	return strings.TrimPrefix(linearizability.FormatMessage(resp), fmt.Sprintf("watch %d ", resp.GetWatchId()))
 }
 
 // logResponse adds a received response to the story.
@@ -167,7 +167,7 @@ func (s *watchStream) lagText(c *watch.Cursor, from int64) string {
 	v := s.Res.Member.AcquireView()
 	defer v.Release()
 	state := "catching up"
-	if c.Level {
+	if c.Synced {
 		state = "synced"
 	}
 	text := fmt.Sprintf(" (%s; the newest is %d", state, v.Revision())
@@ -181,7 +181,7 @@ func (s *watchStream) lagText(c *watch.Cursor, from int64) string {
 func (s *watchStream) cohortText(c *watch.Cursor) string {
 	var names []string
 	for _, id := range c.Shared {
-		if id != c.Watch && !c.Level {
+		if id != c.Watch && !c.Synced {
 			names = append(names, s.watcher.Run.watchName(s.server.byID[id]))
 		}
 	}

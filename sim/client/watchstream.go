@@ -12,13 +12,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability/watches"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/serve"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/serve"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -55,8 +55,8 @@ type watchStream struct {
 func NewWatchStream(w *Watcher) *watchStream {
 	s := &watchStream{Stream: w.OpenStream(), watcher: w, byID: make(map[int64]*watches.Record),
 		Ended: make(map[*watches.Record]bool), record: &watches.Stream{}, server: serverWatches{byID: make(map[int64]*watches.Record)},
-		initialRNG: [2]uint64{w.Chance.State(), w.Packs.State()}}
-	s.options = w.Run.Setup.Watches.Draw(w.Chance, w.Packs)
+		initialRNG: [2]uint64{w.Rand.State(), w.Packs.State()}}
+	s.options = w.Run.Setup.Watches.Draw(w.Rand, w.Packs)
 	s.options.Encodings = &stateOf(s.Res).encodings
 	s.packing.farBehind = cmp.Or(s.options.PackEvents, watch.PackEventsDefault)
 	s.credential = w.Who.Show()
@@ -102,15 +102,15 @@ func (s *watchStream) onAttached(from int64) {
 // markUnsure records that the member cannot know which events the current watches have missed.
 func (s *watchStream) markUnsure() {
 	for _, rec := range s.Records {
-		rec.Unsure = true
+		rec.MissedUnknown = true
 	}
 }
 
 // runSoon schedules fn in an upcoming turn, in FIFO order.
 func (s *watchStream) runSoon(fn func()) {
-	wait := s.watcher.Chance.Duration(0, 2*time.Millisecond)
-	if s.watcher.Chance.Permille(150) {
-		wait = s.watcher.Chance.Duration(0, 100*time.Millisecond) // a busy member
+	wait := s.watcher.Rand.Duration(0, 2*time.Millisecond)
+	if s.watcher.Rand.Permille(150) {
+		wait = s.watcher.Rand.Duration(0, 100*time.Millisecond) // a busy member
 	}
 	if s.watcher.Run.Timed {
 		wait = 0
@@ -124,7 +124,7 @@ func (s *watchStream) schedulingDelay() time.Duration {
 	if s.watcher.Run.Timed {
 		return 0
 	}
-	return s.watcher.Chance.Duration(0, 3*time.Millisecond)
+	return s.watcher.Rand.Duration(0, 3*time.Millisecond)
 }
 
 // onHandled is called after the stream has handled a request.
@@ -146,7 +146,7 @@ const unreadableReason = "can't be read"
 func (s *watchStream) onStepped(w *watch.Stream, out []watch.Response, more bool) {
 	run, before := s.watcher.Run, s.server.updateCursors(w)
 	if problem := s.packing.check(before, out, more); problem != "" {
-		run.Fail(&cluster.Failure{Promise: "a live watch gets one response for each revision", Story: s.To.Name + " " + problem})
+		run.Fail(&cluster.Failure{Invariant: "a live watch gets one response for each revision", Message: s.To.Name + " " + problem})
 	}
 	for i := range out {
 		if r, limit := &out[i], cmp.Or(s.options.PackBytes, watch.PackBytesDefault); r.EventCount > 1 && len(r.Events) > limit {
@@ -187,20 +187,20 @@ func (s *watchStream) sendResponse(m proto.Message) {
 // that the member has a valid reason.
 func (s *watchStream) onFinished(err error) {
 	run, st := s.watcher.Run, s.Res.Member.Status()
-	noMemory := errors.Is(err, call.ErrStreamMemory) && run.Setup.Limits.LargeAnswer > 0
+	noMemory := errors.Is(err, call.ErrStreamMemory) && run.Setup.Limits.LargeResponseBytes > 0
 	refused := s.steppedAt == 0 && (noMemory || st.Learner || st.Corrupt)
 	evicted := errors.Is(err, serve.ErrStalled) // see Link.checkEviction
 	aborted := s.steppedAt != 0 && (run.World.Now()-s.steppedAt >= largePinned || s.To.ValuesDamaged) &&
 		strings.Contains(status.Convert(err).Message(), "cannot finish sending revision")
-	redirected := errors.Is(err, node.ErrElsewhere) && s.link.runtime.wasUnhealthy ||
+	redirected := errors.Is(err, core.ErrNotProposable) && s.link.runtime.wasUnhealthy ||
 		errors.Is(err, rpctypes.ErrGRPCNoLeader) && s.watcher.WatchRequiresLeader
-	failed := errors.Is(err, node.ErrStopped) && st.Failed != nil
+	failed := errors.Is(err, core.ErrStopped) && st.Failed != nil
 	justified := refused || aborted || evicted || redirected || failed || s.replacesCancel(err)
 	if !s.link.cancelled && !justified {
 		run.Failf("a stream of watches goes on, and a response that has begun is sent to its end", "%s ends the stream of watcher %d: %v", s.To.Name, s.watcher.ID, err)
 	}
 	if !s.link.cancelled && s.link.caller.Retries &&
-		(err == watch.ErrReauthenticate || errors.Is(err, node.ErrElsewhere)) {
+		(err == watch.ErrReauthenticate || errors.Is(err, core.ErrNotProposable)) {
 		s.checkResumes()
 	}
 	s.Finish(err, func() {})
@@ -223,8 +223,8 @@ func (s *watchStream) send(r *pb.WatchRequest) {
 // create requests a watch.
 func (s *watchStream) create(r *pb.WatchCreateRequest, resumes *watches.Record) *watches.Record {
 	run := s.watcher.Run
-	rec := &watches.Record{Client: s.watcher.ID, By: s.credential.caller, Member: uint64(s.To.Peer.ID), Incarnation: uint64(s.To.Host.Epoch()), Request: r,
-		Call: run.Stamp(), Asked: run.Now(), Stream: s.record, Resumes: resumes, Live: true}
+	rec := &watches.Record{Client: s.watcher.ID, Caller: s.credential.caller, Member: uint64(s.To.Peer.ID), Incarnation: uint64(s.To.Host.Epoch()), Request: r,
+		Call: run.Stamp(), SentAt: run.Now(), Stream: s.record, Resumes: resumes, Live: true}
 	run.Watches = append(run.Watches, rec)
 	s.Records = append(s.Records, rec)
 	s.pending = append(s.pending, rec)
@@ -235,7 +235,7 @@ func (s *watchStream) create(r *pb.WatchCreateRequest, resumes *watches.Record) 
 
 // cancel requests the cancellation of a watch.
 func (s *watchStream) cancel(rec *watches.Record, id int64) {
-	rec.CancelCall, rec.CancelAsked, rec.Live = s.watcher.Run.Stamp(), s.watcher.Run.Now(), false
+	rec.CancelCall, rec.CancelSentAt, rec.Live = s.watcher.Run.Stamp(), s.watcher.Run.Now(), false
 	s.logCancel(rec)
 	s.send(cancelRequest(id))
 }
@@ -246,17 +246,17 @@ func cancelRequest(id int64) *pb.WatchRequest {
 
 // AskProgress sends a progress request.
 func (s *watchStream) AskProgress() {
-	s.record.ProgressAsked = append(s.record.ProgressAsked, s.watcher.Run.Now())
+	s.record.ProgressRequests = append(s.record.ProgressRequests, s.watcher.Run.Now())
 	s.watcher.Run.Story.SayOf(story.OfClients, "watcher %d sends %s a progress request", s.watcher.ID, s.To.Name)
 	s.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 }
 
 // progressInterval draws the time to the next periodic progress notification.
 func (s *watchStream) progressInterval() time.Duration {
-	d := s.watcher.Chance.Duration(300*time.Millisecond, 6*time.Second)
+	d := s.watcher.Rand.Duration(300*time.Millisecond, 6*time.Second)
 	s.To.Host.Do(d, world.Request, func() {
 		if !s.link.finished {
-			s.record.Due = append(s.record.Due, s.watcher.Run.Now())
+			s.record.NotifyDue = append(s.record.NotifyDue, s.watcher.Run.Now())
 		}
 	})
 	return d
@@ -272,14 +272,14 @@ func (s *watchStream) stallFor(d time.Duration) {
 
 // Close ends the stream. The member learns of it in a turn.
 func (s *watchStream) Close() {
-	s.record.Left = s.watcher.Run.Now()
+	s.record.ClosedAt = s.watcher.Run.Now()
 	s.HangUp()
 }
 
 // activeWatches counts the watches that the client has seen created and not yet cancelled.
 func (s *watchStream) activeWatches() (n int) {
 	for _, rec := range s.Records {
-		if len(rec.Told) > 0 && !s.Ended[rec] {
+		if len(rec.Responses) > 0 && !s.Ended[rec] {
 			n++
 		}
 	}
@@ -299,7 +299,7 @@ func (s *watchStream) Live() (n int) {
 // pick returns a random live, created watch, or nil.
 func (s *watchStream) pick() *watches.Record {
 	for _, rec := range s.Records {
-		if rec.Live && len(rec.Told) > 0 && s.watcher.Chance.Permille(500) {
+		if rec.Live && len(rec.Responses) > 0 && s.watcher.Rand.Permille(500) {
 			return rec
 		}
 	}
@@ -307,7 +307,7 @@ func (s *watchStream) pick() *watches.Record {
 }
 
 func (s *watchStream) idOf(rec *watches.Record) int64 {
-	return rec.Told[0].Response.GetWatchId()
+	return rec.Responses[0].Response.GetWatchId()
 }
 
 // watchOf returns a response's watch, or nil for a broadcast or an unknown id.

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// CalendarBegins is the true wall-clock time at the start of a run. It is deliberately not round.
-var CalendarBegins = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
+// CalendarStart is the true wall-clock time at the start of a run. It is deliberately not round.
+var CalendarStart = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
 
 // calendar is a host's wall clock. It records all its steps, so that checks can find when it showed
 // a date.
@@ -20,24 +20,24 @@ type clockStep struct{ at, offset time.Duration }
 
 // Date implements port.Calendar.
 func (c *calendar) Date() time.Time {
-	return CalendarBegins.Add(c.cluster.World.Now() + c.steps[len(c.steps)-1].offset)
+	return CalendarStart.Add(c.cluster.World.Now() + c.steps[len(c.steps)-1].offset)
 }
 
-// SetClockError steps a seat's wall clock so that it is ahead by offset, which may be negative. Its
-// monotonic clock is not affected.
-func (s *Seat) SetClockError(offset time.Duration) {
+// SetClockError steps a replica's wall clock so that it is ahead by offset, which may be negative.
+// Its monotonic clock is not affected.
+func (s *Replica) SetClockError(offset time.Duration) {
 	c := s.Cluster
 	c.latestDate = c.LatestDate()
 	c.WrongClocks = c.WrongClocks || offset != 0
 	s.calendar.steps = append(s.calendar.steps, clockStep{c.World.Now(), offset})
 }
 
-// ClockErrorAt returns by how much a seat's wall clock was ahead when it last showed a date, which
-// is rounded down to a millisecond. It reports false if the clock has never shown that date.
-func (s *Seat) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
+// ClockErrorAt returns by how much a replica's wall clock was ahead when it last showed a date,
+// which is rounded down to a millisecond. It reports false if the clock has never shown that date.
+func (s *Replica) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
 	until := s.Cluster.World.Now()
 	for _, step := range slices.Backward(s.calendar.steps) {
-		at := date.Sub(CalendarBegins) - step.offset
+		at := date.Sub(CalendarStart) - step.offset
 		if at > step.at-time.Millisecond && at <= until {
 			return step.offset, true
 		}
@@ -46,8 +46,8 @@ func (s *Seat) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
 	return 0, false
 }
 
-// ClockSpread returns the maximum error of a duration measured on the seat's wall clock.
-func (s *Seat) ClockSpread() time.Duration {
+// ClockSpread returns the maximum error of a duration measured on the replica's wall clock.
+func (s *Replica) ClockSpread() time.Duration {
 	var lo, hi time.Duration
 	for _, step := range s.calendar.steps {
 		lo = min(lo, step.offset)
@@ -60,7 +60,7 @@ func (s *Seat) ClockSpread() time.Duration {
 // data that is old as of that date.
 func (c *Cluster) LatestDate() time.Time {
 	latest := c.latestDate
-	for _, s := range c.Seats {
+	for _, s := range c.Replicas {
 		if date := s.calendar.Date(); date.After(latest) {
 			latest = date
 		}

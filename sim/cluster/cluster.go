@@ -1,7 +1,7 @@
-// Package cluster runs the members of a simulation. A Seat is one member across its restarts. The
-// package starts members as production does, crashes them, and tracks the membership. It knows
-// neither faults nor clients. Its main invariant is that no member exits without an Excuse. Other
-// packages observe it through Hooks.
+// Package cluster runs the members of a simulation. A Replica is one member across its restarts.
+// The package starts members as production does, crashes them, and tracks the membership. It knows
+// neither faults nor clients. Its main invariant is that no member exits without an AllowedExit.
+// Other packages observe it through Hooks.
 //
 // Concurrency: everything runs on one goroutine.
 package cluster
@@ -14,17 +14,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/counts"
-	"github.com/detcd/detcd/sim/internal/effect"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/fault/effect"
+	"github.com/detcd/detcd/sim/report/counts"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/sim/story"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/sim/world/prng"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Cluster holds the members of one run, and their world.
@@ -37,23 +37,23 @@ type Cluster struct {
 	Effects *effect.Table
 	// Bucket receives the continuous backup. It is nil without one.
 	Bucket *world.Bucket
-	// Seats has all past and present members, in order of addition.
-	Seats []*Seat
-	On    Hooks
-	// Excuses are the permitted reasons for a member to exit or refuse to start.
-	Excuses []Excuse
+	// Replicas has all past and present members, in order of addition.
+	Replicas []*Replica
+	On       Hooks
+	// AllowedExits are the permitted reasons for a member to exit or refuse to start.
+	AllowedExits []AllowedExit
 
-	// Rosters are the voters and learners after each entry, as the members report them.
-	Rosters replicas.Members
+	// Memberships are the voters and learners after each entry, as the members report them.
+	Memberships replicas.Members
 	// Members is the current member list. It is set only after AllowChanges.
-	Members       []statemachine.MemberInfo
-	latestMembers []statemachine.MemberInfo // like Members, but always set
-	changeRNG     *prng.Source              // draws when new members start; nil before AllowChanges
+	Members       []logentry.MemberInfo
+	latestMembers []logentry.MemberInfo // like Members, but always set
+	changeRNG     *prng.Source          // draws when new members start; nil before AllowChanges
 
-	// Healed is set when the faults have healed, and Judging during the final checks.
-	Healed, Judging bool
-	// ByHand disables automatic starts: a person starts the members.
-	ByHand bool
+	// Healed is set when the faults have healed, and Checking during the final checks.
+	Healed, Checking bool
+	// Manual disables automatic starts: a person starts the members.
+	Manual bool
 	// Until, if not 0, is when the run is aborted.
 	Until time.Duration
 	// Without names an invariant that is not enforced.
@@ -86,13 +86,13 @@ func New(s setup.Setup, tracer *world.Tracer) *Cluster {
 func NewUnseeded(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c := &Cluster{Setup: s, World: world.New(s.Seed, tracer)}
 	c.Setup.Node.Bootstrap, c.Setup.Node.ClusterID = s.Bootstrap()
-	c.World.ByPlace(s.Chance)
+	c.World.KeyByLocation(s.Salt)
 	c.Effects = effect.New(c.World, &c.Setup.Fair)
 	c.Story = story.New(c.World, tracer, c.Named, c.hostName)
 	if s.Backups {
 		c.Bucket = c.World.NewBucket()
 	}
-	c.Excuses = []Excuse{memberRemoved, peersUnavailable}
+	c.AllowedExits = []AllowedExit{memberRemoved, peersUnavailable}
 	return c
 }
 
@@ -108,8 +108,8 @@ func (c *Cluster) Stamp() uint64 {
 // After calls fn after d, as a fault event.
 func (c *Cluster) After(d time.Duration, fn func()) { c.World.After(d, world.Fault, fn) }
 
-// EventsMost limits the events of a run. The longest have several hundred thousand.
-const EventsMost = 10_000_000
+// MaxEvents limits the events of a run. The longest have several hundred thousand.
+const MaxEvents = 10_000_000
 
 // Advance runs events until a time, until cond holds, or until the run fails. It reports whether
 // cond holds.
@@ -121,9 +121,9 @@ func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 		switch {
 		case c.Until > 0 && c.World.Now() > c.Until:
 			c.Failf("broken off", "the run has reached its time limit of %v", c.Until)
-		case c.World.Count() > EventsMost:
+		case c.World.Count() > MaxEvents:
 			c.Failf("liveness", "more than %d events in %v: the members are in a livelock",
-				uint64(EventsMost), c.World.Now())
+				uint64(MaxEvents), c.World.Now())
 		case !c.World.Step(until):
 			return false
 		default:
@@ -136,10 +136,10 @@ func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 }
 
 // Leader returns the member that considers itself leader in the highest term, or nil.
-func (c *Cluster) Leader() (leader *Seat) {
+func (c *Cluster) Leader() (leader *Replica) {
 	var term uint64
-	for _, s := range c.Seats {
-		if s.Process != nil && s.Process.Role == node.Leader {
+	for _, s := range c.Replicas {
+		if s.Process != nil && s.Process.Role == core.Leader {
 			if t := s.Process.Member.Status().Term; leader == nil || t > term {
 				leader, term = s, t
 			}
@@ -148,21 +148,21 @@ func (c *Cluster) Leader() (leader *Seat) {
 	return leader
 }
 
-// Present returns the seats that are neither absent nor removed.
-func (c *Cluster) Present() []*Seat {
-	return slices.DeleteFunc(slices.Clone(c.Seats),
-		func(s *Seat) bool { return s.Absent || s.Removed })
+// Present returns the replicas that are neither absent nor removed.
+func (c *Cluster) Present() []*Replica {
+	return slices.DeleteFunc(slices.Clone(c.Replicas),
+		func(s *Replica) bool { return s.Absent || s.Removed })
 }
 
-// Voters returns the seats that count towards the quorum.
-func (c *Cluster) Voters() []*Seat {
-	return slices.DeleteFunc(slices.Clone(c.Seats),
-		func(s *Seat) bool { return s.Removed || s.Learner || s.Pending })
+// Voters returns the replicas that count towards the quorum.
+func (c *Cluster) Voters() []*Replica {
+	return slices.DeleteFunc(slices.Clone(c.Replicas),
+		func(s *Replica) bool { return s.Removed || s.Learner || s.Pending })
 }
 
 // StartAll schedules a start of each member that is down and not absent.
 func (c *Cluster) StartAll() {
-	for _, s := range c.Seats {
+	for _, s := range c.Replicas {
 		if !s.Host.Up() && !s.Absent {
 			s.StartPlanned = false
 			s.StartSoon()
@@ -170,27 +170,27 @@ func (c *Cluster) StartAll() {
 	}
 }
 
-// SeatOf returns the seat that a plan names. An edited plan may name more members than exist, so
-// the number wraps around.
-func (c *Cluster) SeatOf(name string) (*Seat, error) {
+// ReplicaOf returns the replica that a plan names. An edited plan may name more members than exist,
+// so the number wraps around.
+func (c *Cluster) ReplicaOf(name string) (*Replica, error) {
 	number, ok := strings.CutPrefix(name, "m")
 	if !ok {
 		return nil, fmt.Errorf("%q is not a member name: use m0, m1 and so on", name)
 	}
 	n, err := strconv.ParseUint(number, 10, 31)
-	return c.Seats[int(n)%len(c.Seats)], err
+	return c.Replicas[int(n)%len(c.Replicas)], err
 }
 
 // NameOf returns a member's name.
 func (c *Cluster) NameOf(id port.MemberID) string {
-	if s := c.seatOf(id); s != nil {
+	if s := c.replicaOf(id); s != nil {
 		return s.Name
 	}
 	return "none"
 }
 
-func (c *Cluster) seatOf(id port.MemberID) *Seat {
-	for _, s := range c.Seats {
+func (c *Cluster) replicaOf(id port.MemberID) *Replica {
+	for _, s := range c.Replicas {
 		if s.Peer.ID == id {
 			return s
 		}
@@ -202,7 +202,7 @@ func (c *Cluster) seatOf(id port.MemberID) *Seat {
 func (c *Cluster) Named(text string) string {
 	if c.nameReplacer == nil {
 		var pairs []string
-		for _, s := range c.Seats {
+		for _, s := range c.Replicas {
 			hex, decimal := fmt.Sprintf("%x", uint64(s.Peer.ID)), fmt.Sprint(uint64(s.Peer.ID))
 			pairs = append(pairs, "member "+hex, s.Name, hex, s.Name, decimal, s.Name)
 		}
@@ -212,7 +212,7 @@ func (c *Cluster) Named(text string) string {
 }
 
 func (c *Cluster) hostName(h *world.Host) string {
-	return c.Seats[h.Index()].Name
+	return c.Replicas[h.Index()].Name
 }
 
 func init() { mark.PoisonBuffers() }

@@ -10,10 +10,10 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// Failure describes a violated invariant: Promise names it, and Story explains the violation.
+// Failure describes a violated invariant: Invariant names it, and Story explains the violation.
 type Failure struct {
-	Promise string
-	Story   string
+	Invariant string
+	Message   string
 	linearizability.Subject
 	Differences []linearizability.Difference
 
@@ -28,29 +28,29 @@ type Failure struct {
 // Fail ends the run. Only the first failure is kept.
 func (c *Cluster) Fail(f *Failure) {
 	if c.origin != nil {
-		f.Story = "in the second history: " + f.Story
+		f.Message = "in the second history: " + f.Message
 		c.origin.Fail(f)
 		return
 	}
-	if c.Failure == nil && f.Promise != c.Without {
-		f.Story = c.Named(f.Story)
-		f.Judged = c.Judging
+	if c.Failure == nil && f.Invariant != c.Without {
+		f.Message = c.Named(f.Message)
+		f.Judged = c.Checking
 		f.At, f.Event = c.World.Now(), c.World.Count()
 		c.Failure = f
-		c.Story.Say("FAILURE of %s", f.Promise)
+		c.Story.Say("FAILURE of %s", f.Invariant)
 		f.Lines = len(c.Story.Lines)
 	}
 }
 
 // Failf is Fail for a failure without a subject.
 func (c *Cluster) Failf(invariant, format string, args ...any) {
-	c.Fail(&Failure{Promise: invariant, Story: fmt.Sprintf(format, args...)})
+	c.Fail(&Failure{Invariant: invariant, Message: fmt.Sprintf(format, args...)})
 }
 
 // Violated calls Fail for a violation from package linearizability, unless v is nil.
 func (c *Cluster) Violated(v *linearizability.Violation) {
 	if v != nil {
-		c.Fail(&Failure{Promise: v.Promise, Story: v.Story, Subject: v.Subject,
+		c.Fail(&Failure{Invariant: v.Invariant, Message: v.Message, Subject: v.Subject,
 			Differences: v.Differences})
 	}
 }
@@ -70,7 +70,7 @@ func (c *Cluster) Guarded(fn func()) {
 // response.
 func (f *Failure) String() string {
 	var b strings.Builder
-	b.WriteString(f.Story)
+	b.WriteString(f.Message)
 	if len(f.Differences) == 0 {
 		return b.String()
 	}
@@ -82,7 +82,7 @@ func (f *Failure) String() string {
 			fmt.Fprintf(w, "  … %d more\t\t\t\n", len(f.Differences)-i)
 			break
 		}
-		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", d.Field, d.Got, d.Want, d.Why)
+		fmt.Fprintf(w, "  %s\t%s\t%s\t%s\n", d.Field, d.Got, d.Want, d.Reason)
 	}
 	w.Flush() // cannot fail
 	return strings.TrimSuffix(b.String(), "\n")
@@ -91,12 +91,12 @@ func (f *Failure) String() string {
 // Kind returns a key that is equal for failures with the same cause: the invariant, and for a panic
 // its location.
 func (f *Failure) Kind() string {
-	if f.Promise != noPanic {
-		return f.Promise
+	if f.Invariant != noPanic {
+		return f.Invariant
 	}
-	_, frames, _ := strings.Cut(f.Story, "\n  ")
+	_, frames, _ := strings.Cut(f.Message, "\n  ")
 	location, _, _ := strings.Cut(frames, "  ")
-	return f.Promise + ": " + location
+	return f.Invariant + ": " + location
 }
 
 // noPanic is the invariant that nothing panics.
@@ -109,7 +109,7 @@ const maxDifferences = 12
 func (c *Cluster) Panicked(p any) *Failure {
 	var b strings.Builder
 	subject := "the checks panic"
-	if h := c.World.Acting(); h != nil && !c.Judging {
+	if h := c.World.Acting(); h != nil && !c.Checking {
 		subject = c.hostName(h) + " panics"
 	}
 	fmt.Fprintf(&b, "%s: %v", subject, p)
@@ -131,7 +131,7 @@ func (c *Cluster) Panicked(p any) *Failure {
 			break
 		}
 	}
-	return &Failure{Promise: noPanic, Story: b.String()}
+	return &Failure{Invariant: noPanic, Message: b.String()}
 }
 
 const (

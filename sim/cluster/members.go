@@ -6,29 +6,29 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/setup"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // A new member starts some time after any member has applied its addition. A removed member runs
 // until it learns of its removal.
 
-// AddSeats creates the seats of the initial members, without starting them.
-func (c *Cluster) AddSeats() {
+// AddReplicas creates the replicas of the initial members, without starting them.
+func (c *Cluster) AddReplicas() {
 	for i, p := range c.Setup.Node.Bootstrap {
-		c.newSeat(p, c.Setup.Drift[i])
+		c.newReplica(p, c.Setup.Drift[i])
 	}
-	c.World.Net().SetWeather(c.Setup.Fair)
+	c.World.Net().SetConditions(c.Setup.Fair)
 	if c.Setup.NoticedEnds {
-		c.World.Net().TellOfEnds()
+		c.World.Net().NotifyExits()
 	}
 }
 
-func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
+func (c *Cluster) newReplica(p core.Peer, drift int64) *Replica {
 	w := c.World
-	s := &Seat{Cluster: c, Peer: p, Host: w.AddHost(p.ID, drift), Name: p.Name,
+	s := &Replica{Cluster: c, Peer: p, Host: w.AddHost(p.ID, drift), Name: p.Name,
 		startRNG: w.Stream("boots " + p.Name), idRNG: w.Stream("runs " + p.Name),
 		crashRNG: w.Stream("fuses " + p.Name)}
 	s.Flags = s.initialFlags()
@@ -38,12 +38,12 @@ func (c *Cluster) newSeat(p node.Peer, drift int64) *Seat {
 	if c.Setup.Joined > 0 {
 		s.Host.JoinTurns(c.Setup.Joined)
 	}
-	c.Seats = append(c.Seats, s)
+	c.Replicas = append(c.Replicas, s)
 	c.nameReplacer = nil
-	notify(c.On.Seated, s)
-	for _, o := range c.Seats {
-		w.Net().SetLinkWeather(s.Host, o.Host, c.Setup.Fair)
-		w.Net().SetLinkWeather(o.Host, s.Host, c.Setup.Fair)
+	notify(c.On.ReplicaAdded, s)
+	for _, o := range c.Replicas {
+		w.Net().SetConditionsOf(s.Host, o.Host, c.Setup.Fair)
+		w.Net().SetConditionsOf(o.Host, s.Host, c.Setup.Fair)
 	}
 	return s
 }
@@ -62,17 +62,17 @@ func (c *Cluster) MembersChange() bool { return c.changeRNG != nil }
 
 // Change is a membership change, as one member applies it.
 type Change struct {
-	node.Configuration
+	core.Configuration
 	// Before is the newest membership known so far, and Now the result of this change.
-	Before, Now replicas.Roster
+	Before, Now replicas.Membership
 	// Newest is set if no member has applied this change, or a later one, before.
 	Newest bool
 }
 
-// Reconfigured implements node.Observer.
-func (o observer) Reconfigured(config node.Configuration) {
-	c := o.Seat.Cluster
-	change := Change{Configuration: config, Before: c.Rosters.Now()}
+// Reconfigured implements core.Observer.
+func (o observer) Reconfigured(config core.Configuration) {
+	c := o.Replica.Cluster
+	change := Change{Configuration: config, Before: c.Memberships.Current()}
 	for _, m := range config.Members {
 		if m.Votes() {
 			change.Now.Voters = append(change.Now.Voters, m.ID)
@@ -83,21 +83,21 @@ func (o observer) Reconfigured(config node.Configuration) {
 			change.Now.Pending = append(change.Now.Pending, m.ID)
 		}
 	}
-	raftRoster := replicas.Roster{
+	raftRoster := replicas.Membership{
 		Voters: slices.Sorted(
 			slices.Values(config.Voters)), Learners: slices.Sorted(slices.Values(config.Learners)),
 	}
-	newest, v := c.Rosters.Observe(uint64(o.Seat.Peer.ID), config.Index, change.Now, raftRoster)
+	newest, v := c.Memberships.Observe(uint64(o.Replica.Peer.ID), config.Index, change.Now, raftRoster)
 	c.Violated(v)
 	change.Newest = newest
 	if newest {
 		c.latestMembers = config.Members
 	}
 	if newest && c.MembersChange() {
-		c.syncSeats(config.Members)
+		c.syncReplicas(config.Members)
 	}
 	for _, m := range config.Members {
-		if s := c.seatOf(port.MemberID(m.ID)); newest && s != nil {
+		if s := c.replicaOf(port.MemberID(m.ID)); newest && s != nil {
 			s.Pending = m.Pending
 			s.Admitted = m.Disk != 0
 			s.listedURLs = m.PeerURLs
@@ -106,14 +106,14 @@ func (o observer) Reconfigured(config node.Configuration) {
 	notify2(c.On.Reconfigured, o.Process, change)
 }
 
-// syncSeats creates seats for new members, and marks removed ones.
-func (c *Cluster) syncSeats(members []statemachine.MemberInfo) {
+// syncReplicas creates replicas for new members, and marks removed ones.
+func (c *Cluster) syncReplicas(members []logentry.MemberInfo) {
 	c.Members = members
-	for _, s := range c.Seats {
+	for _, s := range c.Replicas {
 		id := uint64(s.Peer.ID)
-		i := slices.IndexFunc(members, func(m statemachine.MemberInfo) bool { return m.ID == id })
+		i := slices.IndexFunc(members, func(m logentry.MemberInfo) bool { return m.ID == id })
 		// The first entries add the initial members one by one.
-		wasMember := s.Joins != nil || len(members) >= c.Setup.Members || c.Rosters.RemovedBy(id) != 0
+		wasMember := s.Joins != nil || len(members) >= c.Setup.Members || c.Memberships.RemovedBy(id) != 0
 		if i < 0 && !s.Removed && wasMember {
 			s.Removed = true
 			c.Counts.Removed++
@@ -124,14 +124,14 @@ func (c *Cluster) syncSeats(members []statemachine.MemberInfo) {
 		s.Learner = i >= 0 && members[i].Learner
 	}
 	for _, m := range members {
-		if !slices.ContainsFunc(c.Seats, func(s *Seat) bool { return uint64(s.Peer.ID) == m.ID }) {
+		if !slices.ContainsFunc(c.Replicas, func(s *Replica) bool { return uint64(s.Peer.ID) == m.ID }) {
 			c.addMember(m)
 		}
 	}
 }
 
 // scheduleDial makes a removed member dial its peers every second, until it learns of its removal.
-func (s *Seat) scheduleDial() {
+func (s *Replica) scheduleDial() {
 	s.Cluster.After(time.Second, func() {
 		if !s.Gone {
 			if s.Process != nil && !s.Host.Paused() {
@@ -142,24 +142,24 @@ func (s *Seat) scheduleDial() {
 	})
 }
 
-// addMember creates a seat for a new member, and schedules its start.
-func (c *Cluster) addMember(m statemachine.MemberInfo) {
-	peer := node.Peer{
+// addMember creates a replica for a new member, and schedules its start.
+func (c *Cluster) addMember(m logentry.MemberInfo) {
+	peer := core.Peer{
 		ID:       port.MemberID(m.ID),
-		Name:     "m" + strconv.Itoa(len(c.Seats)),
+		Name:     "m" + strconv.Itoa(len(c.Replicas)),
 		PeerURLs: m.PeerURLs,
 	}
-	s := c.newSeat(peer, c.changeRNG.Between(-setup.DriftMost, setup.DriftMost))
+	s := c.newReplica(peer, c.changeRNG.Between(-setup.MaxDrift, setup.MaxDrift))
 	s.Learner = m.Learner
 	s.Flags.JoinExisting = true
 	for _, o := range c.Members {
 		if o.ID != m.ID {
 			s.Joins = append(s.Joins,
-				node.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs})
+				core.Peer{ID: port.MemberID(o.ID), Name: o.Name, PeerURLs: o.PeerURLs})
 		}
 	}
 	c.Counts.Added++
-	if c.ByHand {
+	if c.Manual {
 		s.Host.SetDrift(0)
 		return
 	}

@@ -11,7 +11,7 @@ type Message struct {
 	To      port.MemberID
 	Class   port.Class
 	Payload []byte
-	net     *world.Door
+	net     *world.NetworkPort
 }
 
 // Send sends the message, bypassing all listeners. It is lost if its sender has crashed since.
@@ -19,13 +19,13 @@ func (m Message) Send() { m.net.Send(m.To, m.Class, m.Payload) }
 
 // network passes a member's messages to the world, unless a listener intercepts them.
 type network struct {
-	*world.Door
+	*world.NetworkPort
 	process *Process
 }
 
 // Send implements port.Network.
 func (n *network) Send(to port.MemberID, class port.Class, payload []byte) {
-	on, m := &n.process.Seat.Cluster.On, Message{n.process, to, class, payload, n.Door}
+	on, m := &n.process.Replica.Cluster.On, Message{n.process, to, class, payload, n.NetworkPort}
 	for _, intercept := range on.Sending {
 		if intercept(m) {
 			return
@@ -37,12 +37,12 @@ func (n *network) Send(to port.MemberID, class port.Class, payload []byte) {
 
 // SetPeers implements port.Network.
 func (n *network) SetPeers(peers []port.Peer) {
-	notify2(n.process.Seat.Cluster.On.Peers, n.process, peers)
-	n.Door.SetPeers(peers)
+	notify2(n.process.Replica.Cluster.On.Peers, n.process, peers)
+	n.NetworkPort.SetPeers(peers)
 }
 
 // SetFormats implements port.Network.
 func (n *network) SetFormats(f port.Formats) {
-	notify2(n.process.Seat.Cluster.On.Announcing, n.process, f)
-	n.Door.SetFormats(f)
+	notify2(n.process.Replica.Cluster.On.Announcing, n.process, f)
+	n.NetworkPort.SetFormats(f)
 }

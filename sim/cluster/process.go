@@ -3,21 +3,22 @@ package cluster
 import (
 	"errors"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/story"
+	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
 )
 
 // Process is a member from one start to its exit or crash.
 type Process struct {
 	locals
-	Seat   *Seat
-	Member *node.Member
-	Role   node.Role
-	Term   uint64
+	Replica *Replica
+	Member  *node.Member
+	Role    core.Role
+	Term    uint64
 	// Failed is set if the member has stopped with an error, and is about to exit.
 	Failed bool
 	// Published is the incarnation whose client URLs the member has published, or 0.
@@ -32,8 +33,8 @@ type Process struct {
 
 // Gone notifies the member, in a turn, that a peer's process has exited.
 func (p *Process) Gone(peer port.MemberID) {
-	c := p.Seat.Cluster
-	c.Story.Say("%s detects that %s has exited", p.Seat.Name, c.NameOf(peer))
+	c := p.Replica.Cluster
+	c.Story.Say("%s detects that %s has exited", p.Replica.Name, c.NameOf(peer))
 	p.Member.Gone(peer)
 }
 
@@ -42,35 +43,35 @@ type processAdapter struct{ *Process }
 
 // Receive implements world.Process.
 func (p processAdapter) Receive(from port.MemberID, payload []byte) {
-	for _, f := range p.Seat.Cluster.On.Receiving {
+	for _, f := range p.Replica.Cluster.On.Receiving {
 		payload = f(p.Process, from, payload)
 	}
 	p.Member.Receive(from, payload)
 }
 
-// Greeted implements world.Process.
-func (p processAdapter) Greeted(from port.MemberID, f port.Formats) {
-	c := p.Seat.Cluster
-	c.Story.SayOf(story.OfTrifles, "%s greets %s: it reads format versions up to %d",
-		c.NameOf(from), p.Seat.Name, f.Reads.Known().Newest)
+// PeerConnected implements world.Process.
+func (p processAdapter) PeerConnected(from port.MemberID, f port.Formats) {
+	c := p.Replica.Cluster
+	c.Story.SayOf(story.OfDetails, "%s greets %s: it reads format versions up to %d",
+		c.NameOf(from), p.Replica.Name, f.Reads.Known().Newest)
 	if p.Handshakes == nil {
 		p.Handshakes = map[port.MemberID]port.Formats{}
 	}
 	p.Handshakes[from] = f
-	notify2(c.On.Greeted, p.Process, from)
-	p.Member.Greeted(from, f)
+	notify2(c.On.PeerConnected, p.Process, from)
+	p.Member.PeerConnected(from, f)
 }
 
-// Dismissed implements world.Process.
-func (p processAdapter) Dismissed(by port.MemberID) {
-	c := p.Seat.Cluster
-	c.Story.Say("%s notifies %s of its removal", c.NameOf(by), p.Seat.Name)
-	p.Member.Dismissed(by)
+// ReportedRemoved implements world.Process.
+func (p processAdapter) ReportedRemoved(by port.MemberID) {
+	c := p.Replica.Cluster
+	c.Story.Say("%s notifies %s of its removal", c.NameOf(by), p.Replica.Name)
+	p.Member.ReportedRemoved(by)
 }
 
 // EndTurn implements world.Process.
 func (p processAdapter) EndTurn() {
-	on := &p.Seat.Cluster.On
+	on := &p.Replica.Cluster.On
 	for again := true; again; {
 		notify(on.TurnEnding, p.Process)
 		p.Member.EndTurn()
@@ -85,54 +86,54 @@ func (p processAdapter) EndTurn() {
 // observer forwards the member's notifications to the hooks.
 type observer struct{ *Process }
 
-// Writing implements node.Observer.
+// Writing implements core.Observer.
 func (o observer) Writing(first, last uint64, durable bool) {
-	for _, f := range o.Seat.Cluster.On.Writing {
+	for _, f := range o.Replica.Cluster.On.Writing {
 		f(o.Process, first, last, durable)
 	}
 }
 
-// Committed implements node.Observer.
-func (o observer) Committed(e node.LogEntry) {
-	if o.Seat.WrongFrom == 0 {
-		notify2(o.Seat.Cluster.On.Committed, o.Process, e)
+// Committed implements core.Observer.
+func (o observer) Committed(e core.LogEntry) {
+	if o.Replica.WrongFrom == 0 {
+		notify2(o.Replica.Cluster.On.Committed, o.Process, e)
 	}
 }
 
-// Applied implements node.Observer.
-func (o observer) Applied(s node.StateMark) { o.recordApplied(s, o.Seat.Cluster.On.Applied) }
+// Applied implements core.Observer.
+func (o observer) Applied(s core.IndexedHash) { o.recordApplied(s, o.Replica.Cluster.On.Applied) }
 
-// Installed implements node.Observer.
-func (o observer) Installed(s node.StateMark) {
-	c := o.Seat.Cluster
+// Installed implements core.Observer.
+func (o observer) Installed(s core.IndexedHash) {
+	c := o.Replica.Cluster
 	c.Counts.Installed++
-	o.Seat.Installed = s.Index
-	c.Story.Say("%s installs a snapshot at entry %d", o.Seat.Name, s.Index)
+	o.Replica.Installed = s.Index
+	c.Story.Say("%s installs a snapshot at entry %d", o.Replica.Name, s.Index)
 	o.recordApplied(s, c.On.Installed)
 }
 
-func (o observer) recordApplied(s node.StateMark, listeners hook[func(*Process, node.StateMark)]) {
+func (o observer) recordApplied(s core.IndexedHash, listeners hook[func(*Process, core.IndexedHash)]) {
 	// A gap means that the member installed a snapshot, and crashed before it reported that.
-	if s.Index > o.Seat.maxApplied+1 {
-		o.Seat.Installed = max(o.Seat.Installed, s.Index-1)
+	if s.Index > o.Replica.maxApplied+1 {
+		o.Replica.Installed = max(o.Replica.Installed, s.Index-1)
 	}
-	o.Seat.maxApplied = max(o.Seat.maxApplied, s.Index)
-	o.Seat.Cluster.World.Note(world.Applied, uint64(o.Seat.Peer.ID), s.Index, s.Hash)
-	if o.Seat.WrongFrom == 0 {
+	o.Replica.maxApplied = max(o.Replica.maxApplied, s.Index)
+	o.Replica.Cluster.World.Note(world.Applied, uint64(o.Replica.Peer.ID), s.Index, s.Hash)
+	if o.Replica.WrongFrom == 0 {
 		notify2(listeners, o.Process, s)
 	}
 }
 
-// PutOff implements node.Observer.
-func (o observer) PutOff(index uint64, positions []int) {
-	for _, f := range o.Seat.Cluster.On.PutOff {
+// Deferred implements core.Observer.
+func (o observer) Deferred(index uint64, positions []int) {
+	for _, f := range o.Replica.Cluster.On.Deferred {
 		f(o.Process, index, positions)
 	}
 }
 
-// CatchingUp implements node.Observer.
+// CatchingUp implements core.Observer.
 func (o observer) CatchingUp(follower port.MemberID, snapshot bool) {
-	c := o.Seat.Cluster
+	c := o.Replica.Cluster
 	if snapshot {
 		c.Counts.SnapshotsSent++
 	} else {
@@ -141,12 +142,12 @@ func (o observer) CatchingUp(follower port.MemberID, snapshot bool) {
 	notify2(c.On.CatchingUp, follower, snapshot)
 }
 
-// SnapshotSent implements node.Observer.
+// SnapshotSent implements core.Observer.
 func (observer) SnapshotSent(port.MemberID, bool) {}
 
-// Damaged implements node.Observer.
+// Damaged implements core.Observer.
 func (o observer) Damaged(file string, offset int64, repaired bool) {
-	s, c := o.Seat, o.Seat.Cluster
+	s, c := o.Replica, o.Replica.Cluster
 	if repaired {
 		c.Story.Say("%s has repaired %s", s.Name, file)
 		c.Counts.Scrubbed++
@@ -154,19 +155,19 @@ func (o observer) Damaged(file string, offset int64, repaired bool) {
 		c.Story.Say("%s detects damage in %s at offset %d", s.Name, file, offset)
 		s.FoundDamage = true
 	}
-	for _, f := range o.Seat.Cluster.On.Damaged {
+	for _, f := range o.Replica.Cluster.On.Damaged {
 		f(o.Process, file, offset, repaired)
 	}
 }
 
-// Cleaned implements node.Observer.
-func (o observer) Cleaned(files []uint32) { notify2(o.Seat.Cluster.On.Cleaned, o.Process, files) }
+// Cleaned implements core.Observer.
+func (o observer) Cleaned(files []uint32) { notify2(o.Replica.Cluster.On.Cleaned, o.Process, files) }
 
-// RoleChanged implements node.Observer.
-func (o observer) RoleChanged(s node.Standing) {
-	c := o.Seat.Cluster
-	c.Story.Say("%s is %v in term %d, leader %s", o.Seat.Name, s.Role, s.Term, c.NameOf(s.Leader))
-	if s.Role == node.Leader && o.Role != node.Leader {
+// RoleChanged implements core.Observer.
+func (o observer) RoleChanged(s core.RaftState) {
+	c := o.Replica.Cluster
+	c.Story.Say("%s is %v in term %d, leader %s", o.Replica.Name, s.Role, s.Term, c.NameOf(s.Leader))
+	if s.Role == core.Leader && o.Role != core.Leader {
 		c.Counts.Leaders++
 		notify(c.On.Elected, o.Process)
 	}
@@ -175,9 +176,9 @@ func (o observer) RoleChanged(s node.Standing) {
 	o.Term = s.Term
 }
 
-// Failed implements node.Observer.
+// Failed implements core.Observer.
 func (o observer) Failed(err error) {
-	s, c := o.Seat, o.Seat.Cluster
+	s, c := o.Replica, o.Replica.Cluster
 	c.Story.Say("%s fails: %v", s.Name, err)
 	o.Process.Failed = true
 	if o.start != nil {
@@ -186,12 +187,12 @@ func (o observer) Failed(err error) {
 		}
 	}
 	notify2(c.On.Failed, o.Process, err)
-	excuse, exited := s.findExcuse(err, false), (*Seat).StartSoon
-	if excuse == nil {
+	allowed, exited := s.findAllowedExit(err, false), (*Replica).StartSoon
+	if allowed == nil {
 		c.Failf("availability", "%s failed without a disk fault: %v", s.Name, err)
-	} else if excuse.Exited != nil {
-		exited = excuse.Exited
-	} else if errors.Is(err, node.ErrReopen) {
+	} else if allowed.Exited != nil {
+		exited = allowed.Exited
+	} else if errors.Is(err, core.ErrReopen) {
 		exited = o.restartInProcess
 	}
 	c.After(0, func() {
@@ -205,7 +206,7 @@ func (o observer) Failed(err error) {
 var markForcedRestart = mark.Staged("a member with --force-new-cluster restarts within its process")
 
 // restartInProcess starts the member again as cmd/detcd does: at once, and without the operator.
-func (p *Process) restartInProcess(s *Seat) {
+func (p *Process) restartInProcess(s *Replica) {
 	if s.StartPlanned {
 		return // a fault keeps it down
 	}

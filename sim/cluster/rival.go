@@ -3,8 +3,8 @@ package cluster
 // A second cluster history has the same cluster and member ids as the first, but different entries.
 // So it is a separate Cluster, with its own hooks and checks, on the same hosts.
 
-// NewRival returns a second cluster history without seats. It shares c's world, ids and story, and
-// reports failures to c. It has no faults or bucket.
+// NewRival returns a second cluster history without replicas. It shares c's world, ids and story,
+// and reports failures to c. It has no faults or bucket.
 func (c *Cluster) NewRival() *Cluster {
 	c.rival = &Cluster{
 		Setup:   c.Setup,
@@ -17,9 +17,9 @@ func (c *Cluster) NewRival() *Cluster {
 	return c.rival
 }
 
-// Occupy retires an initial member of the original cluster, and wipes its host. It returns a seat
-// of this rival on that host, with the initial flags.
-func (c *Cluster) Occupy(old *Seat) *Seat {
+// Occupy retires an initial member of the original cluster, and wipes its host. It returns a
+// replica of this rival on that host, with the initial flags.
+func (c *Cluster) Occupy(old *Replica) *Replica {
 	s := c.Adopt(old)
 	s.Host.Wipe()
 	s.Flags = s.initialFlags()
@@ -27,9 +27,9 @@ func (c *Cluster) Occupy(old *Seat) *Seat {
 }
 
 // Adopt is Occupy for any member, and keeps its data and flags.
-func (c *Cluster) Adopt(old *Seat) *Seat {
+func (c *Cluster) Adopt(old *Replica) *Replica {
 	old.Retire()
-	s := &Seat{
+	s := &Replica{
 		Cluster:  c,
 		Peer:     old.Peer,
 		Name:     old.Name,
@@ -40,14 +40,14 @@ func (c *Cluster) Adopt(old *Seat) *Seat {
 		idRNG:    c.World.Stream("rival runs " + old.Name),
 		crashRNG: c.World.Stream("rival fuses " + old.Name),
 	}
-	c.Seats = append(c.Seats, s)
+	c.Replicas = append(c.Replicas, s)
 	return s
 }
 
-// occupant returns the process on a seat's host, in either cluster history, or nil.
-func (s *Seat) occupant() *Process {
+// occupant returns the process on a replica's host, in either cluster history, or nil.
+func (s *Replica) occupant() *Process {
 	if rival := s.Cluster.rival; rival != nil && s.Gone {
-		if o := rival.seatOf(s.Peer.ID); o != nil {
+		if o := rival.replicaOf(s.Peer.ID); o != nil {
 			return o.Process
 		}
 	}

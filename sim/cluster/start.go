@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
-	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -23,7 +23,7 @@ import (
 // coroutine that events resume. The host counts as down until the second step.
 type startAttempt struct {
 	boot.Start
-	seat     *Seat
+	replica  *Replica
 	mayCrash bool
 	damage   error         // the error of the previous start, or nil
 	deadline time.Duration // when the operator gives up
@@ -37,11 +37,11 @@ const startTimeout = 10 * time.Second
 
 // Start starts the member. With mayCrash, its host may crash during the start. A crashed or refused
 // start is retried later.
-func (s *Seat) Start(mayCrash bool) { s.beginStart(mayCrash, s.startFlags(s.Flags), nil) }
+func (s *Replica) Start(mayCrash bool) { s.beginStart(mayCrash, s.startFlags(s.Flags), nil) }
 
 // Repair starts the member once with --repair-from-peers and the current member list. damage is the
 // error of the last start, or nil if that found no data.
-func (s *Seat) Repair(damage error) {
+func (s *Replica) Repair(damage error) {
 	f := s.Flags
 	f.RepairFromPeers = true
 	f.JoinExisting = true
@@ -49,7 +49,7 @@ func (s *Seat) Repair(damage error) {
 }
 
 // startFlags returns f, with the current member list if the member joins an existing cluster.
-func (s *Seat) startFlags(f boot.Flags) boot.Flags {
+func (s *Replica) startFlags(f boot.Flags) boot.Flags {
 	if !f.JoinExisting && s.Joins == nil {
 		return f // f lists the initial members
 	}
@@ -57,21 +57,21 @@ func (s *Seat) startFlags(f boot.Flags) boot.Flags {
 	if s.listedURLs != nil {
 		ownURLs = s.listedURLs // also after an interrupted repair
 	}
-	peers := []node.Peer{{Name: s.Name, PeerURLs: ownURLs}}
+	peers := []core.Peer{{Name: s.Name, PeerURLs: ownURLs}}
 	if s.Cluster.Members == nil { // the members never change, but their addresses may
-		if !slices.ContainsFunc(s.Cluster.Seats, (*Seat).hasMoved) {
+		if !slices.ContainsFunc(s.Cluster.Replicas, (*Replica).hasMoved) {
 			return f
 		}
-		for _, o := range s.Cluster.Seats {
+		for _, o := range s.Cluster.Replicas {
 			if o != s && o.listedURLs != nil {
-				peers = append(peers, node.Peer{Name: o.Name, PeerURLs: o.listedURLs})
+				peers = append(peers, core.Peer{Name: o.Name, PeerURLs: o.listedURLs})
 			}
 		}
 	}
 	for _, m := range s.Cluster.Members {
 		if !overlap(m.PeerURLs, ownURLs) {
 			peers = append(peers,
-				node.Peer{Name: s.Cluster.NameOf(port.MemberID(m.ID)), PeerURLs: m.PeerURLs})
+				core.Peer{Name: s.Cluster.NameOf(port.MemberID(m.ID)), PeerURLs: m.PeerURLs})
 		}
 	}
 	f.AdvertisePeerURLs, f.InitialCluster = ownURLs, cmp.Or(s.advisedInitialCluster, initialCluster(peers))
@@ -79,20 +79,20 @@ func (s *Seat) startFlags(f boot.Flags) boot.Flags {
 	return f
 }
 
-// hasMoved reports whether a seat's URLs in the member list differ from its flags.
-func (s *Seat) hasMoved() bool {
+// hasMoved reports whether a replica's URLs in the member list differ from its flags.
+func (s *Replica) hasMoved() bool {
 	return s.listedURLs != nil && !slices.Equal(s.listedURLs, s.Flags.AdvertisePeerURLs)
 }
 
-// initialFlags returns the flags of a new seat.
-func (s *Seat) initialFlags() boot.Flags {
-	return boot.Flags{Name: s.Name, DataDir: filepath.FromSlash("/data"), Patience: 2 * time.Second,
+// initialFlags returns the flags of a new replica.
+func (s *Replica) initialFlags() boot.Flags {
+	return boot.Flags{Name: s.Name, DataDir: filepath.FromSlash("/data"), Timeout: 2 * time.Second,
 		AdvertisePeerURLs: s.Peer.PeerURLs, InitialClusterToken: setup.ClusterToken,
 		InitialCluster: initialCluster(s.Cluster.Setup.Node.Bootstrap),
 		Reachable:      s.Cluster.Setup.GrowTo > 0}
 }
 
-func initialCluster(peers []node.Peer) string {
+func initialCluster(peers []core.Peer) string {
 	var all []string
 	for _, p := range peers {
 		for _, url := range p.PeerURLs {
@@ -107,15 +107,15 @@ func overlap(a, b []string) bool {
 }
 
 // OpenDir opens the data directory that the flags name. fresh is datadir.Options.Anew.
-func (s *Seat) OpenDir(fresh bool) (*datadir.Dir, error) {
+func (s *Replica) OpenDir(fresh bool) (*datadir.Dir, error) {
 	return datadir.Open(s.Host.Tree(), s.Flags.DataDir, datadir.Options{
-		WALDir: s.Flags.WALDir, WALPath: s.Flags.WALDir, Anew: fresh,
+		WALDir: s.Flags.WALDir, WALPath: s.Flags.WALDir, IgnoreOldFiles: fresh,
 		// No other process uses the directory.
 		Lock: func(string) error { return nil }, Unlock: func() error { return nil },
 	})
 }
 
-func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
+func (s *Replica) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 	c := s.Cluster
 	if s.pendingStart != nil || s.Host.Up() {
 		s.StartPlanned = false // another start came first
@@ -130,8 +130,8 @@ func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 	}
 	notify(c.On.Starting, s) // which may call StartSoon
 	s.StartPlanned, s.RefusalsAtStart = false, s.Refusals()
-	attempt := &startAttempt{seat: s, mayCrash: mayCrash, damage: damage, deadline: c.World.Now() + startTimeout}
-	attempt.Start = boot.Start{Flags: flags, Machine: s.Host.Tree(), Others: attempt, Logger: s.Logger(),
+	attempt := &startAttempt{replica: s, mayCrash: mayCrash, damage: damage, deadline: c.World.Now() + startTimeout}
+	attempt.Start = boot.Start{Flags: flags, FileSystem: s.Host.Tree(), Peers: attempt, Logger: s.Logger(),
 		OpenDir:  func() (*datadir.Dir, error) { return s.OpenDir(false) },
 		CloseDir: func() error { return nil }}
 	crashAt := -1
@@ -145,7 +145,7 @@ func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 	alive := false
 	next, stop := iter.Pull(func(yield func(struct{}) bool) {
 		attempt.yield = yield
-		alive = s.Host.BurnFuse(crashAt, func() { identity, err = attempt.Begin(damage) })
+		alive = s.Host.RunWithCrash(crashAt, func() { identity, err = attempt.Begin(damage) })
 	})
 	s.pendingStart = attempt
 	attempt.stop = stop
@@ -163,16 +163,16 @@ func (s *Seat) beginStart(mayCrash bool, flags boot.Flags, damage error) {
 
 // claimAddress reports whether a member may start. One address is one machine, so a removed member
 // no longer starts once its successor has. A successor waits for a repair on that machine.
-func (s *Seat) claimAddress() bool {
-	seats := s.Cluster.Seats
-	urls := func(s *Seat) []string { return slices.Concat(s.listedURLs, s.repairURLs) }
-	for i, other := range seats {
+func (s *Replica) claimAddress() bool {
+	replicas := s.Cluster.Replicas
+	urls := func(s *Replica) []string { return slices.Concat(s.listedURLs, s.repairURLs) }
+	for i, other := range replicas {
 		switch {
-		case s.Cluster.ByHand || !overlap(urls(s), urls(other)):
-		case i > slices.Index(seats, s) && s.Removed && other.Starts > 0:
+		case s.Cluster.Manual || !overlap(urls(s), urls(other)):
+		case i > slices.Index(replicas, s) && s.Removed && other.Starts > 0:
 			s.Retire()
 			return false
-		case i < slices.Index(seats, s) && s.Starts == 0 && other.Removed && !other.Gone:
+		case i < slices.Index(replicas, s) && s.Starts == 0 && other.Removed && !other.Gone:
 			if other.repairURLs != nil {
 				return false
 			}
@@ -185,7 +185,7 @@ func (s *Seat) claimAddress() bool {
 }
 
 // abortStart stops a start that is waiting for peers, and reports whether there was one.
-func (s *Seat) abortStart() bool {
+func (s *Replica) abortStart() bool {
 	attempt := s.pendingStart
 	s.pendingStart = nil
 	if attempt != nil {
@@ -196,14 +196,14 @@ func (s *Seat) abortStart() bool {
 
 // Close stops the coroutines of pending starts.
 func (c *Cluster) Close() {
-	for _, s := range c.Seats {
+	for _, s := range c.Replicas {
 		s.abortStart()
 	}
 }
 
 // handleIdentity continues a start after boot has determined the member's identity, or has failed.
 func (a *startAttempt) handleIdentity(identity boot.Identity, alive bool, err error) {
-	s, c := a.seat, a.seat.Cluster
+	s, c := a.replica, a.replica.Cluster
 	switch {
 	case s.Absent:
 	case !alive:
@@ -221,21 +221,21 @@ func (a *startAttempt) handleIdentity(identity boot.Identity, alive bool, err er
 		s.StartSoon()
 	default:
 		if s.Joins != nil {
-			s.Joins = append([]node.Peer{}, identity.Joins...) // empty if its record was lost
+			s.Joins = append([]core.Peer{}, identity.Joins...) // empty if its record was lost
 		}
 		a.open(identity)
 	}
 }
 
-// hasOwnWAL reports whether the WAL of the seat's member is still in place.
+// hasOwnWAL reports whether the WAL of the replica's member is still in place.
 func (a *startAttempt) hasOwnWAL() bool {
-	id, _, _, err := wal.Whose(a.Machine.Disk(a.Dir.LogPath()))
-	return err == nil && id.Member == uint64(a.seat.Peer.ID)
+	id, _, _, err := wal.ReadIdentity(a.FileSystem.Disk(a.Dir.LogPath()))
+	return err == nil && id.Member == uint64(a.replica.Peer.ID)
 }
 
 // handOverTo handles a host that now belongs to member id, after a repair or an addition at its
-// address. A seat stands for one member id, so the files are copied to the successor's host.
-func (s *Seat) handOverTo(id port.MemberID) {
+// address. A replica stands for one member id, so the files are copied to the successor's host.
+func (s *Replica) handOverTo(id port.MemberID) {
 	c := s.Cluster
 	c.Story.Say("%s now has the identity of %s", s.Name, c.NameOf(id))
 	if !s.Removed { // the peer that responded lags
@@ -244,7 +244,7 @@ func (s *Seat) handOverTo(id port.MemberID) {
 	}
 	s.Gone = true
 	s.Absent = true
-	successor := c.seatOf(id)
+	successor := c.replicaOf(id)
 	if successor == nil || successor.Starts > 0 || successor.Removed {
 		return
 	}
@@ -264,14 +264,14 @@ func (s *Seat) handOverTo(id port.MemberID) {
 }
 
 func (a *startAttempt) open(identity boot.Identity) {
-	s, c := a.seat, a.seat.Cluster
+	s, c := a.replica, a.replica.Cluster
 	s.Host.Begin()
 	s.Starts = s.Starts + 1
 	s.StartPlanned = false // another start may have been planned while this one waited
 	undoLog := s.Host.Tree().Mount(a.Dir.LogPath(), s.Host.Disk(DiskNames[0]))
 	undoSnapshots := s.Host.Tree().Mount(a.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
-	p, config := &Process{Seat: s, start: &a.Start}, s.Config()
-	config.Life, config.Name, config.ClientURLs = s.idRNG.Uint64(), s.Name, s.ClientURLs(s.Starts)
+	p, config := &Process{Replica: s, start: &a.Start}, s.Config()
+	config.RunID, config.Name, config.ClientURLs = s.idRNG.Uint64(), s.Name, s.ClientURLs(s.Starts)
 	config.StrictReconfig = c.Setup.Limits.StrictReconfig
 	ports, crashAt := p.ports(), -1
 	if n, crash := s.startRNG.Intn(12), s.startRNG.Permille(150); crash && a.mayCrash {
@@ -292,7 +292,7 @@ func (a *startAttempt) open(identity boot.Identity) {
 	}
 	alive := true
 	if p.Member == nil {
-		alive = s.Host.BurnFuse(crashAt, func() { _ = open() })
+		alive = s.Host.RunWithCrash(crashAt, func() { _ = open() })
 	}
 	switch {
 	case !alive:
@@ -313,9 +313,10 @@ func (a *startAttempt) open(identity boot.Identity) {
 	}
 }
 
-// Refused handles a failed start. It retries if an excuse applies, and otherwise fails the run.
-func (s *Seat) Refused(err error) {
-	if s.findExcuse(err, true) == nil {
+// Refused handles a failed start. It retries if an AllowedExit applies, and otherwise fails the
+// run.
+func (s *Replica) Refused(err error) {
+	if s.findAllowedExit(err, true) == nil {
 		s.Cluster.Failf("recoverability", "%s can't start: %v", s.Name, err)
 		return
 	}
@@ -330,12 +331,12 @@ func (p *Process) finishRepair() {
 		return
 	}
 	isVoter := true
-	err := p.start.Finish(p.Seat.Peer.ID, func() bool {
+	err := p.start.Finish(p.Replica.Peer.ID, func() bool {
 		isVoter = !p.Member.Status().Learner
 		return isVoter
 	})
 	if err != nil {
-		p.Seat.Cluster.Failf("recoverability", "%s: %v", p.Seat.Name, err)
+		p.Replica.Cluster.Failf("recoverability", "%s: %v", p.Replica.Name, err)
 	}
 	p.repairDone = isVoter
 }

@@ -11,7 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/sim/internal/live"
+	"github.com/detcd/detcd/sim/live"
 )
 
 // Cluster is a simulated cluster, from [Run] or [Start].

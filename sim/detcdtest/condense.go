@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/detcd/detcd/sim/internal/live"
+	"github.com/detcd/detcd/sim/live"
 )
 
 // quotas bound a short timeline by kind, so that thousands of calls cannot hide the errors. Faults

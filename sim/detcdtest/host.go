@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"github.com/detcd/detcd/sim/internal/live"
+	"github.com/detcd/detcd/sim/live"
 )
 
 // Host is a machine that runs one instance of the program. A fault of a host affects all its

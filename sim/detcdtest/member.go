@@ -2,7 +2,9 @@
 
 package detcdtest
 
-import "github.com/detcd/detcd/sim/internal/live"
+import (
+	"github.com/detcd/detcd/sim/live"
+)
 
 // Member is one server of a cluster. Its faults last until [Member.Heal] or [Cluster.Heal].
 type Member struct {

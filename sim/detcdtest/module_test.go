@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 var inModule = flag.Bool("module", false, "test the last commit from another module, which is slow")

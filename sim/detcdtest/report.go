@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/detcd/detcd/sim/internal/live"
+	"github.com/detcd/detcd/sim/live"
 )
 
 // report collects a failed seed's output. It has its own lock, as the watchdog uses it from

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // newAmbushes hits a member just after it has reached a coverage mark that the run has hardly
@@ -17,12 +17,12 @@ func newAmbushes(in *Injector) actions {
 	mark.Listen(func(m *mark.Mark) {
 		hits[m]++
 		host := in.World.Acting()
-		if rng == nil || in.Healed || hits[m] > 3 || host == nil || host.Index() >= len(in.Seats) ||
+		if rng == nil || in.Healed || hits[m] > 3 || host == nil || host.Index() >= len(in.Replicas) ||
 			!rng.Permille(150/hits[m]) {
 			return
 		}
-		s := in.Seats[host.Index()]
-		after := rng.Duration(0, in.Setup.Fair.DelayMost) * time.Duration(rng.Intn(3))
+		s := in.Replicas[host.Index()]
+		after := rng.Duration(0, in.Setup.Fair.MaxDelay) * time.Duration(rng.Intn(3))
 		atLeader, how := rng.Permille(200), max(1, rng.Intn(strikes+2)-2)
 		d := rng.Duration(in.Setup.ElectionTimeout()/10, in.Setup.ElectionTimeout()) << rng.Intn(4)
 		rng = nil
@@ -39,7 +39,7 @@ func newAmbushes(in *Injector) actions {
 const strikes = 7
 
 // strike hits a member, or the leader instead, with a fault that lasts for d.
-func (in *Injector) strike(s *cluster.Seat, atLeader bool, how int, d time.Duration, when string) {
+func (in *Injector) strike(s *cluster.Replica, atLeader bool, how int, d time.Duration, when string) {
 	if atLeader {
 		s = in.Leader()
 	}

@@ -10,27 +10,27 @@ import (
 // PickLate delays the first start of a minority of the members in some runs, by up to a minute.
 func PickLate(in *Injector) {
 	rng := in.World.Stream("late starts")
-	n := rng.Intn((len(in.Seats)+1)/2 + 1)
+	n := rng.Intn((len(in.Replicas)+1)/2 + 1)
 	if !rng.Permille(200) || !in.Setup.LateStarts {
 		return
 	}
-	n = min(n, (len(in.Seats)-1)/2)
-	first := rng.Intn(len(in.Seats))
+	n = min(n, (len(in.Replicas)-1)/2)
+	first := rng.Intn(len(in.Replicas))
 	for i := range n {
 		wait := rng.Duration(0, 3*time.Second)
 		if rng.Permille(500) {
 			wait = rng.Duration(3*time.Second, 60*time.Second)
 		}
-		s := in.Seats[(first+i)%len(in.Seats)]
+		s := in.Replicas[(first+i)%len(in.Replicas)]
 		DisksOf(s).startDelay = wait
 		in.Counts.Late++
 		in.Story.Highlight("%s will start %v late", s.Name, wait)
 	}
 }
 
-// StartFounders starts each initial member within a second, plus the delay from PickLate.
-func StartFounders(in *Injector) {
-	for _, s := range in.Seats {
+// StartInitialMembers starts each initial member within a second, plus the delay from PickLate.
+func StartInitialMembers(in *Injector) {
+	for _, s := range in.Replicas {
 		in.After(s.Stagger(time.Second)+DisksOf(s).startDelay, func() {
 			if s.Starts == 0 {
 				s.Start(false)
@@ -39,12 +39,12 @@ func StartFounders(in *Injector) {
 	}
 }
 
-// PickInfancy adds a wipe during the first leader's term to some runs. A minority is isolated after
-// the election. One of the others is wiped, and the rest are down for a while. The running members
-// then have no acknowledged write: they must wait, and not bootstrap again.
-func PickInfancy(in *Injector) {
+// PickEarlyWipe adds a wipe during the first leader's term to some runs. A minority is isolated
+// after the election. One of the others is wiped, and the rest are down for a while. The running
+// members then have no acknowledged write: they must wait, and not bootstrap again.
+func PickEarlyWipe(in *Injector) {
 	rng := in.World.Stream("infancy")
-	if !in.Setup.Infancy || len(in.Seats) < 3 || !rng.Permille(150) {
+	if !in.Setup.EarlyFaults || len(in.Replicas) < 3 || !rng.Permille(150) {
 		return
 	}
 	in.earlyWipe = true
@@ -53,11 +53,11 @@ func PickInfancy(in *Injector) {
 			return
 		}
 		d := rng.Duration(300*ms, 3*sec)
-		seats := slices.Clone(in.Seats)
-		rng.Shuffle(len(seats), func(i, j int) { seats[i], seats[j] = seats[j], seats[i] })
-		var majority []*cluster.Seat
-		for i, s := range seats {
-			if s != leader.Seat && i-len(majority) < (len(seats)-1)/2 {
+		replicas := slices.Clone(in.Replicas)
+		rng.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
+		var majority []*cluster.Replica
+		for i, s := range replicas {
+			if s != leader.Replica && i-len(majority) < (len(replicas)-1)/2 {
 				in.isolate(s, d)
 			} else {
 				majority = append(majority, s)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // choices supplies the named parameters of one injection, such as its target and duration. They are
@@ -43,7 +43,7 @@ func choose[T comparable](
 	planned, err := parse(text)
 	if err != nil {
 		message := fmt.Sprintf("%v: %s: %v", c.plan, name, err)
-		c.injector.Fail(&cluster.Failure{Promise: plan.Promise, Story: message})
+		c.injector.Fail(&cluster.Failure{Invariant: plan.Invariant, Message: message})
 		return defaultValue
 	}
 	return planned
@@ -104,15 +104,15 @@ func (c *choices) timeBetween(name string, lo, hi time.Duration) time.Duration {
 }
 
 // anyMember chooses a member, running or not.
-func (c *choices) anyMember(name string) *cluster.Seat {
-	seats := c.injector.Seats
-	return choose(c, name, seats[c.rng.Intn(len(seats))], seats[0], c.injector.SeatOf)
+func (c *choices) anyMember(name string) *cluster.Replica {
+	replicas := c.injector.Replicas
+	return choose(c, name, replicas[c.rng.Intn(len(replicas))], replicas[0], c.injector.ReplicaOf)
 }
 
 // runningMember chooses a running member, often the leader. It returns nil if there is none, or the
 // planned one is down.
-func (c *choices) runningMember(name string) *cluster.Seat {
-	s := choose(c, name, pickRunningMember(c.injector, c.rng), nil, c.injector.SeatOf)
+func (c *choices) runningMember(name string) *cluster.Replica {
+	s := choose(c, name, pickRunningMember(c.injector, c.rng), nil, c.injector.ReplicaOf)
 	if c.plan != nil && s == nil {
 		s = c.injector.Leader()
 	}

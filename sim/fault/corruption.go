@@ -2,13 +2,13 @@ package fault
 
 import (
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // These faults damage the disks of a running member. The member finds the damage when it reads: for
@@ -16,12 +16,12 @@ import (
 
 // pickDamageTarget chooses a running member that the cluster can afford to lose, and records it as
 // corrupt. If there is none, it injects a crash instead, and returns nil.
-func (i *injection) pickDamageTarget() *cluster.Seat {
+func (i *injection) pickDamageTarget() *cluster.Replica {
 	drawn := i.runningMember("who")
 	if drawn == nil {
 		return nil
 	}
-	for _, s := range append([]*cluster.Seat{drawn}, i.injector.Seats...) {
+	for _, s := range append([]*cluster.Replica{drawn}, i.injector.Replicas...) {
 		eligible := (s == drawn || damage.Corrupt(s)) && s.Process != nil && !damage.Wiped(s)
 		if eligible && i.injector.ledger.MayDamage(s) {
 			damage.RecordCorruption(s)
@@ -44,15 +44,15 @@ func injectBitRot(in *Injector, f *injection) bool {
 		in.Effects.After(d, func() {
 			if s.Process != nil && damage.Corrupt(s) {
 				in.Story.Highlight("bits flip in %d%% of %s's WAL entries", permille/10, s.Name)
-				RotEntries(s, f.unnamedRNG(), permille)
+				CorruptEntries(s, f.unnamedRNG(), permille)
 			}
 		})
 	default:
 		for range 1 + f.intn("bits."+s.Name, 3) {
 			p, ok := pickOffset(s, f.unnamedRNG())
-			if ok && p.disk.Rot(p.file, p.off, 1<<f.unnamedRNG().Intn(8)) {
+			if ok && p.disk.FlipBits(p.file, p.off, 1<<f.unnamedRNG().Intn(8)) {
 				in.Story.Highlight("bit flip on %s's disk, at byte %d of %s", s.Name, p.off, p.file)
-				in.Counts.Rotten++
+				in.Counts.BitFlips++
 			}
 		}
 	}
@@ -62,7 +62,7 @@ func injectBitRot(in *Injector, f *injection) bool {
 // injectBadSector makes reads of a sector fail.
 func injectBadSector(in *Injector, f *injection) bool {
 	if s := f.pickDamageTarget(); s != nil {
-		if p, ok := pickOffset(s, f.unnamedRNG()); ok && p.disk.Spoil(p.file, p.off) {
+		if p, ok := pickOffset(s, f.unnamedRNG()); ok && p.disk.MakeUnreadable(p.file, p.off) {
 			in.Story.Highlight("bad sector on %s's disk, at byte %d of %s", s.Name, p.off, p.file)
 			in.Counts.Unreadable++
 		}
@@ -91,23 +91,23 @@ func injectMisdirectedWrite(in *Injector, f *injection) bool {
 	return true
 }
 
-// RotEntries flips a bit in each entry of a member's WAL, with a probability of permille/1000.
-func RotEntries(s *cluster.Seat, rng *prng.Source, permille int) {
+// CorruptEntries flips a bit in each entry of a member's WAL, with a probability of permille/1000.
+func CorruptEntries(s *cluster.Replica, rng *prng.Source, permille int) {
 	damage.RecordCorruption(s)
 	log := s.Host.Disk("wal")
 	for _, e := range walRecords(log) {
-		if e.Kind == "entry" && rng.Permille(permille) && log.Rot(e.File, e.Offset+e.Bytes/2, 1) {
-			s.Cluster.Counts.Rotten++
+		if e.Kind == "entry" && rng.Permille(permille) && log.FlipBits(e.File, e.Offset+e.Bytes/2, 1) {
+			s.Cluster.Counts.BitFlips++
 		}
 	}
 }
 
-// HurtValue corrupts one value in a running member's value files, or makes it unreadable.
-func HurtValue(s *cluster.Seat, rng *prng.Source) {
+// DamageValue corrupts one value in a running member's value files, or makes it unreadable.
+func DamageValue(s *cluster.Replica, rng *prng.Source) {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
 	unreadable, bit := rng.Permille(400), byte(1)<<rng.Intn(8)
-	pieces := check.Pieces(s, v)
+	pieces := check.Extents(s, v)
 	if len(pieces) == 0 {
 		return
 	}
@@ -117,9 +117,9 @@ func HurtValue(s *cluster.Seat, rng *prng.Source) {
 	s.ValuesDamaged = true
 	damage.RecordCorruption(s)
 	if unreadable {
-		s.Host.Disk("snap").Spoil(file, off)
+		s.Host.Disk("snap").MakeUnreadable(file, off)
 	} else {
-		s.Host.Disk("snap").Rot(file, off, bit)
+		s.Host.Disk("snap").FlipBits(file, off, bit)
 	}
 }
 
@@ -132,7 +132,7 @@ type diskOffset struct {
 
 // pickOffset picks a byte of a WAL record, mostly in the older half, or of a file in the snapshot
 // directory. ok is false if there is none.
-func pickOffset(s *cluster.Seat, rng *prng.Source) (p diskOffset, ok bool) {
+func pickOffset(s *cluster.Replica, rng *prng.Source) (p diskOffset, ok bool) {
 	inSnapshotDir, olderHalf, offsetRNG := rng.Permille(250), rng.Permille(700), prng.New(rng.Uint64(), "place")
 	if inSnapshotDir {
 		return pickSnapshotOffset(s, offsetRNG)
@@ -151,7 +151,7 @@ func pickOffset(s *cluster.Seat, rng *prng.Source) (p diskOffset, ok bool) {
 }
 
 // pickSnapshotOffset picks a byte of any file in the snapshot directory, which the caller damages.
-func pickSnapshotOffset(s *cluster.Seat, rng *prng.Source) (p diskOffset, ok bool) {
+func pickSnapshotOffset(s *cluster.Replica, rng *prng.Source) (p diskOffset, ok bool) {
 	p.disk = s.Host.Disk("snap")
 	files, _ := p.disk.Peek()
 	names, _ := files.List() // never fails, nor do Open and Size

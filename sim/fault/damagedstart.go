@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -25,7 +25,7 @@ type walSummary struct {
 }
 
 // LogSummary verifies and summarizes a WAL. It returns nil if the WAL is missing or damaged.
-func LogSummary(s *cluster.Seat, d port.Disk) *walSummary {
+func LogSummary(s *cluster.Replica, d port.Disk) *walSummary {
 	sum, err := wal.Verify(d)
 	if err != nil {
 		return nil
@@ -35,12 +35,12 @@ func LogSummary(s *cluster.Seat, d port.Disk) *walSummary {
 
 // addDamageChecks checks every start on damaged disks, and every report of damage.
 func addDamageChecks(in *Injector) {
-	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).durableWAL = nil })
+	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Replica).durableWAL = nil })
 	in.On.Crashing.Add(recordDurableWAL)
 	in.On.Damaged.Add(checkDamageReport)
-	in.On.Opening.Add(func(s *cluster.Seat, open func() error) (refused bool) {
+	in.On.Opening.Add(func(s *cluster.Replica, open func() error) (refused bool) {
 		d, counter := DisksOf(s), &in.Counts.DefectsRefused
-		harm := d.Harm
+		harm := d.PendingDamage
 		if harm != nil || check.Defective(s) {
 			damage.RecordCorruption(s) // scripts and the playground bypass the ledger
 		}
@@ -49,10 +49,10 @@ func addDamageChecks(in *Injector) {
 		}
 		recordDurableWAL(s)
 		if harm != nil {
-			d.Harm = nil
+			d.PendingDamage = nil
 			d.durableWAL = harm.Owed
 			counter = &in.Counts.Damaged
-			if applyHarm(s, harm) {
+			if applyDamage(s, harm) {
 				s.MayBeDamaged = true
 			}
 		}
@@ -74,7 +74,7 @@ func addDamageChecks(in *Injector) {
 }
 
 // recordDurableWAL saves the summary of a corrupt member's durable WAL.
-func recordDurableWAL(s *cluster.Seat) {
+func recordDurableWAL(s *cluster.Replica) {
 	if d := DisksOf(s); d.durableWAL == nil && damage.Corrupt(s) {
 		d.durableWAL = LogSummary(s, s.Host.Disk("wal").Durable())
 	}
@@ -82,8 +82,8 @@ func recordDurableWAL(s *cluster.Seat) {
 
 // hasTailDamage reports whether a WAL has damage beyond its durable watermark. See "Undetected
 // damage" in package wal.
-func hasTailDamage(s *cluster.Seat) bool {
-	reach, err := wal.ReadReach(s.Host.Disk("snap"))
+func hasTailDamage(s *cluster.Replica) bool {
+	reach, err := wal.ReadWatermark(s.Host.Disk("snap"))
 	defects := s.Host.Disk("wal").Defects()
 	return err == nil && slices.ContainsFunc(defects, func(d world.Defect) bool {
 		if reach == nil {
@@ -96,7 +96,7 @@ func hasTailDamage(s *cluster.Seat) bool {
 
 // openDamaged starts a member on damaged disks. The member must either refuse and change nothing,
 // or recover all data that it had made durable.
-func openDamaged(s *cluster.Seat, open func() error) error {
+func openDamaged(s *cluster.Replica, open func() error) error {
 	c, want := s.Cluster, DisksOf(s).durableWAL
 	before, got := diskDigest(s), LogSummary(s, s.Host.Disk("wal"))
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s)
@@ -114,12 +114,12 @@ func openDamaged(s *cluster.Seat, open func() error) error {
 		c.Failf("synced damage is no torn tail", "%s had synced %d batches, and starts with %d",
 			s.Name, want.batch, got.batch)
 	default:
-		c.Counts.Stood++
+		c.Counts.StartedDespiteDamage++
 	}
 	return err
 }
 
-func diskDigest(s *cluster.Seat) (sum uint64) {
+func diskDigest(s *cluster.Replica) (sum uint64) {
 	for _, name := range cluster.DiskNames {
 		sum = sum*31 + s.Host.Disk(name).Digest()
 	}
@@ -128,9 +128,9 @@ func diskDigest(s *cluster.Seat) (sum uint64) {
 
 // isCorrupt reports whether an error names damage that a fault has caused. A running member may
 // exit for damage only if it cannot read back a snapshot that it has just received.
-func isCorrupt(s *cluster.Seat, err error, starting bool) bool {
-	isDamageError := slices.ContainsFunc([]error{wal.ErrCorrupt, wal.ErrIdentity, node.ErrLogMissing,
-		datadir.ErrWALPlace, world.ErrUnreadable}, func(e error) bool { return errors.Is(err, e) })
+func isCorrupt(s *cluster.Replica, err error, starting bool) bool {
+	isDamageError := slices.ContainsFunc([]error{wal.ErrCorrupt, wal.ErrIdentity, raftlog.ErrLogMissing,
+		datadir.ErrWALLocation, world.ErrUnreadable}, func(e error) bool { return errors.Is(err, e) })
 	return isDamageError && damage.Corrupt(s) && (s.MayBeDamaged || check.Defective(s)) &&
 		(starting || strings.HasPrefix(err.Error(), "receive a snapshot: "))
 }
@@ -138,11 +138,11 @@ func isCorrupt(s *cluster.Seat, err error, starting bool) bool {
 // checkDamageReport compares a member's report of damage with its disks. The file may have been
 // deleted or renamed since it was read.
 func checkDamageReport(p *cluster.Process, file string, offset int64, repaired bool) {
-	s := p.Seat
+	s := p.Replica
 	deleted := slices.ContainsFunc(cluster.DiskNames, func(name string) bool {
 		d := s.Host.Disk(name)
 		renamed := strings.Replace(file, ".log", ".seg", 1)
-		return d.Wreck(file) || d.Wreck(renamed) || d.ReadFailed(file) || d.ReadFailed(renamed)
+		return d.RemovedWithDefects(file) || d.RemovedWithDefects(renamed) || d.ReadFailed(file) || d.ReadFailed(renamed)
 	})
 	if !repaired && !deleted && !s.MayBeDamaged && !check.Defective(s) &&
 		!(s.ValuesDamaged && check.IsValueFile(file)) {

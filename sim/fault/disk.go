@@ -13,7 +13,7 @@ func injectSlowDisk(in *Injector, f *injection) bool {
 	return true
 }
 
-func (in *Injector) slowDisk(s *cluster.Seat, percent int64, d time.Duration) {
+func (in *Injector) slowDisk(s *cluster.Replica, percent int64, d time.Duration) {
 	in.Story.Highlight("%s's disk is %dx slower for %v", s.Name, percent/100, d)
 	in.Effects.SlowDisk(s.Host, int(percent)).For(d)
 }
@@ -29,7 +29,7 @@ func injectSlowWAL(in *Injector, f *injection) bool {
 	in.Story.Highlight("%s's WAL is %dx slower for %v", s.Name, percent/100, d)
 	in.Effects.SlowLane(s.Host, cluster.WALLane, percent).For(d)
 	in.Effects.After(d, func() {
-		for _, other := range in.Seats {
+		for _, other := range in.Replicas {
 			if all || other == s {
 				crash(other, true, "")
 			}
@@ -57,7 +57,7 @@ func laneName(lane int) string {
 }
 
 var laneNames = map[string]string{
-	"WALLane": "WAL", "SnapshotLane": "snapshot", "ReachLane": "WAL watermark",
+	"WALLane": "WAL", "SnapshotLane": "snapshot", "WatermarkLane": "WAL watermark",
 	"HistoryLane": "catch-up", "ScrubLane": "scrubber", "ValueLane": "value file",
 }
 

@@ -4,15 +4,15 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Disks is the fault state of a member's disks, in addition to its cluster.Losses.
 type Disks struct {
 	// DiskFault is set while a manually injected fault is active. RepairDisks clears it.
 	DiskFault bool
-	// Harm is the damage to apply before the next start, or nil.
-	Harm *Harm
+	// PendingDamage is the damage to apply before the next start, or nil.
+	PendingDamage *PendingDamage
 	// Known is set if the member's peers know it, so that it must never run on empty disks again.
 	// From data format 13 on, that holds once it has taken part in Raft. In older formats it holds
 	// once the Raft log has a request from it.
@@ -30,7 +30,7 @@ type Disks struct {
 }
 
 // DisksOf returns the fault state of a member's disks.
-func DisksOf(s *cluster.Seat) *Disks {
+func DisksOf(s *cluster.Replica) *Disks {
 	d := cluster.Local[Disks](s)
 	if d.operatorRNG == nil {
 		d.operatorRNG = s.Cluster.World.Stream("operator of " + s.Name)

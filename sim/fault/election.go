@@ -5,11 +5,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // injectLeaderChange crashes the leader, or pauses it through an election. It runs at regular
@@ -18,7 +18,7 @@ import (
 func injectLeaderChange(in *Injector, f *injection) bool {
 	pause, d := f.boolean("still", 400), f.duration()
 	l := in.Leader()
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		if s.Process == nil || s.Host.Paused() {
 			return false
 		}
@@ -54,7 +54,7 @@ func newLeaderCrashLoops(in *Injector) actions {
 		maxDelay := []time.Duration{20 * ms, 20 * ms, 200 * ms}[rng.Intn(3)]
 		powerLoss := rng.Permille(500)
 		in.Effects.After(rng.Duration(0, maxDelay), func() {
-			crash(p.Seat, powerLoss, " just after winning an election")
+			crash(p.Replica, powerLoss, " just after winning an election")
 		})
 	})
 	return actions{inject: func(f *injection) bool {
@@ -65,7 +65,7 @@ func newLeaderCrashLoops(in *Injector) actions {
 			in.slowDisk(f.anyMember("who"), f.between("percent", 500, 5000),
 				f.timeBetween("slow-for", 2*sec, 8*sec))
 		}
-		if l := in.Leader(); l != nil && isolateLeader && len(in.Seats) > 1 {
+		if l := in.Leader(); l != nil && isolateLeader && len(in.Replicas) > 1 {
 			in.isolate(l, f.timeBetween("cut-off-for", sec, 6*sec))
 		}
 		return true
@@ -91,7 +91,7 @@ func powerLossAfter(msgType raftpb.MessageType, crashMark *mark.Mark) func(*Inje
 			if sent := check.RaftOf(m.Payload, msgType); sent == nil || sent.GetReject() {
 				return
 			}
-			s, rng := m.From.Seat, armedRNG
+			s, rng := m.From.Replica, armedRNG
 			armedRNG = nil
 			in.Effects.After(max(0, rng.Duration(-10*ms, 10*ms)), func() {
 				crashMark.Hit()
@@ -104,7 +104,7 @@ func powerLossAfter(msgType raftpb.MessageType, crashMark *mark.Mark) func(*Inje
 			armedRNG = f.forkRNG("power loss")
 			d := 3 * in.Setup.ElectionTimeout()
 			for _, s := range in.Voters() {
-				in.Effects.SlowDisk(s.Host, 100+armedRNG.Intn(1+int(100*30*ms/in.Setup.DiskMost))).For(d)
+				in.Effects.SlowDisk(s.Host, 100+armedRNG.Intn(1+int(100*30*ms/in.Setup.MaxDiskLatency))).For(d)
 			}
 			if l := in.Leader(); l != nil && msgType != raftpb.MsgAppResp {
 				in.isolate(l, d)
@@ -118,7 +118,7 @@ func powerLossAfter(msgType raftpb.MessageType, crashMark *mark.Mark) func(*Inje
 // firewall briefly refuses connections.
 func injectFalseSuspicion(in *Injector, f *injection) bool {
 	all, l, injected := f.boolean("all", 300), in.Leader(), false
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		selected, delay := f.boolean(nameIf(!all, "hits."+s.Name), 500), f.timeBetween("after."+s.Name, 0, 20*time.Millisecond)
 		if l == nil || s == l || s.Process == nil || !all && !selected {
 			continue

@@ -5,10 +5,11 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -38,7 +39,7 @@ type evidenceState struct {
 	exposed bool
 }
 
-func recordEvidence(in *Injector, s *cluster.Seat) {
+func recordEvidence(in *Injector, s *cluster.Replica) {
 	if in.checks.Newest[uint64(s.Peer.ID)] != 0 && in.ledger.HasDiskIDs() {
 		*cluster.Local[evidenceIndex](s) = evidenceIndex(in.checks.Next - 1)
 	}
@@ -46,14 +47,14 @@ func recordEvidence(in *Injector, s *cluster.Seat) {
 
 func addEvidenceChecks(in *Injector) {
 	in.On.Started.Add(func(p *cluster.Process) {
-		if p.Seat.Behind == 0 || p.Seat.PutBack != nil { // an empty disk is no old copy
+		if p.Replica.Behind == 0 || p.Replica.Reverted != nil { // an empty disk is no old copy
 			return
 		}
-		if log, err := wal.Verify(p.Seat.Host.Disk("wal").Durable()); err == nil {
+		if log, err := wal.Verify(p.Replica.Host.Disk("wal").Durable()); err == nil {
 			cluster.Local[evidenceState](p).incarnation = log.Incarnation
 		}
 	})
-	in.On.RoleChanged.Add(func(p *cluster.Process, s node.Standing) {
+	in.On.RoleChanged.Add(func(p *cluster.Process, s core.RaftState) {
 		state := cluster.Local[evidenceState](p)
 		state.hadLeader = state.hadLeader || s.Leader != 0
 	})
@@ -62,21 +63,21 @@ func addEvidenceChecks(in *Injector) {
 		return false
 	})
 	in.On.Receiving.Add(func(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
-		if node.MessageKind(payload) == "last-run" {
+		if wire.MessageKind(payload) == "last-run" {
 			cluster.Local[evidenceState](p).handleLastRun(payload)
 		}
 		return payload
 	})
 	in.On.TurnEnded.Add(func(p *cluster.Process) bool {
-		if p.Seat.Behind > 0 && cluster.Local[evidenceState](p).exposed && !p.Failed && !p.Seat.Stopping {
+		if p.Replica.Behind > 0 && cluster.Local[evidenceState](p).exposed && !p.Failed && !p.Replica.Stopping {
 			in.Failf(invariantExposed, "%s keeps running, although a peer has a request from an "+
-				"incarnation that it has lost", p.Seat.Name)
+				"incarnation that it has lost", p.Replica.Name)
 		}
 		return false
 	})
 }
 
-// handleLastRun reads the incarnation from a message of node/internal/request/lastrun.go.
+// handleLastRun reads the incarnation from a message of node/request/lastrun.go.
 func (s *evidenceState) handleLastRun(payload []byte) {
 	seen := binary.LittleEndian.Uint64(payload[9:])
 	if s.incarnation != 0 && (seen > s.incarnation || seen == s.incarnation && !s.hadLeader) {
@@ -89,7 +90,7 @@ func checkSendsEvidence(in *Injector, m cluster.Message) {
 	state := cluster.Local[evidenceState](m.From)
 	preceded := state.evidenceSentTo == m.To
 	state.evidenceSentTo = 0
-	if node.MessageKind(m.Payload) == "last-run" {
+	if wire.MessageKind(m.Payload) == "last-run" {
 		state.evidenceSentTo = m.To
 	}
 	election := check.RaftOf(m.Payload, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote,
@@ -98,13 +99,13 @@ func checkSendsEvidence(in *Injector, m cluster.Message) {
 	if preceded || election == nil || m.From.Handshakes[m.To] == (port.Formats{}) {
 		return
 	}
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		if s.Peer.ID != m.To || s.Behind == 0 || s.Removed { // a removal drops its session
 			continue
 		}
-		if index := uint64(*cluster.Local[evidenceIndex](s)); index != 0 && in.checks.Reached(m.From) >= index {
+		if index := uint64(*cluster.Local[evidenceIndex](s)); index != 0 && in.checks.AppliedIndex(m.From) >= index {
 			in.Failf(invariantExposed, "%s has applied a request of %s, and sends it a %v without "+
-				"that evidence", m.From.Seat.Name, s.Name, election.GetType())
+				"that evidence", m.From.Replica.Name, s.Name, election.GetType())
 		}
 	}
 }

@@ -1,6 +1,6 @@
 // Package fault injects the random faults of a simulated run. Each kind is a row of the table in
-// kinds.go, and only chooses a target and a time. sim/internal/effect owns and heals reversible
-// faults. sim/internal/damage admits an irreversible one only if the cluster must survive it.
+// kinds.go, and only chooses a target and a time. sim/fault/effect owns and heals reversible
+// faults. sim/fault/damage admits an irreversible one only if the cluster must survive it.
 //
 // All code runs on the cluster's goroutine.
 package fault
@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Injector injects the faults of one run.
@@ -23,21 +23,21 @@ type Injector struct {
 	*cluster.Cluster
 	checks  *check.Checks
 	clients *client.Clients
-	// Ways routes the members' peer URLs. It is nil if messages are routed by member id.
-	Ways      *Ways
+	// Routes routes the members' peer URLs. It is nil if messages are routed by member id.
+	Routes    *Routes
 	ledger    *damage.Ledger
-	earlyWipe bool            // see PickInfancy
+	earlyWipe bool            // see PickEarlyWipe
 	midChange *midChangeCrash // nil unless that fault is armed
 }
 
 // New returns an Injector for a cluster that has no members yet. Scripts and the playground inject
-// some faults manually, so every run gets their checks and excuses.
+// some faults manually, so every run gets their checks and allowed exits.
 func New(c *client.Clients) *Injector {
 	in := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
-	in.Excuses = append(in.Excuses, olderBuildExcuse, diskErrorExcuse, in.damageExcuse(verdict.Wiped, isWiped),
-		in.damageExcuse(verdict.OldCopy, isOldCopy), in.damageExcuse(verdict.Corrupt, isCorrupt),
-		spooledSnapshotExcuse, operatorErrorExcuse)
-	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Seat).mistake = nil })
+	in.AllowedExits = append(in.AllowedExits, olderBuildExit, diskErrorExit, in.damageExit(verdict.Wiped, isWiped),
+		in.damageExit(verdict.OldCopy, isOldCopy), in.damageExit(verdict.Corrupt, isCorrupt),
+		spooledSnapshotExit, operatorErrorExit)
+	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Replica).mistake = nil })
 	in.On.Sending.Add(func(m cluster.Message) bool { return in.midChange.shouldDrop(m) })
 	addEvidenceChecks(in)
 	addStaleDiskChecks(in)
@@ -85,7 +85,7 @@ type activeKind struct {
 func (in *Injector) Begin() {
 	for _, k := range kinds {
 		mean := in.Setup.Faults[k.name]
-		if mean == 0 || max(len(in.Seats), in.Setup.GrowTo) < k.minMembers {
+		if mean == 0 || max(len(in.Replicas), in.Setup.GrowTo) < k.minMembers {
 			continue
 		}
 		active := &activeKind{kind: k, actions: k.new(in), meanInterval: mean, kindRNG: in.World.Stream("fault " + k.name)}
@@ -156,7 +156,7 @@ func (in *Injector) injectOnce(k *activeKind, planned *plan.Event) {
 	if !k.inject(inj) {
 		return
 	}
-	in.Counts.Struck.Add(k.name, 1)
+	in.Counts.Injected.Add(k.name, 1)
 	in.clients.Notes.Note(inj.record)
 }
 
@@ -165,7 +165,7 @@ func (in *Injector) Freeze() {
 	in.Healed = true
 	in.Effects.Freeze()
 	in.EndMidChange()
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		s.Host.Disarm()
 		for _, name := range cluster.DiskNames {
 			s.Host.Disk(name).Direct()
@@ -184,13 +184,13 @@ func (in *Injector) Heal() {
 
 // pickRunningMember returns a running member, or nil. It favors the leader, whose failure tests the
 // most.
-func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Seat {
-	preferLeader, n := rng.Permille(400), rng.Intn(len(in.Seats))
+func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Replica {
+	preferLeader, n := rng.Permille(400), rng.Intn(len(in.Replicas))
 	if l := in.Leader(); preferLeader && l != nil {
 		return l
 	}
-	for i := range in.Seats {
-		if s := in.Seats[(n+i)%len(in.Seats)]; s.Process != nil {
+	for i := range in.Replicas {
+		if s := in.Replicas[(n+i)%len(in.Replicas)]; s.Process != nil {
 			return s
 		}
 	}
@@ -209,7 +209,7 @@ func (in *Injector) schedulePlanned(k *activeKind) {
 			// the next one's state. So all injections of a kind share one source.
 			if state, err := strconv.ParseUint(e.Value(plan.RestName), 16, 64); err == nil {
 				*k.kindRNG = *prng.At(state)
-			} else if in.Setup.Chance != 0 {
+			} else if in.Setup.Salt != 0 {
 				*k.kindRNG = *prng.New(in.Setup.Seed, k.name+e.At.String())
 			}
 			in.injectOnce(k, e)

@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // fatalErrors lists the operations whose failure may end a running member. After any other, it must
@@ -26,7 +26,7 @@ var fatalErrors = []struct {
 	noSpace bool
 }{
 	{lane: "WALLane", noSpace: true},
-	{lane: "ReachLane", noSpace: true},
+	{lane: "WatermarkLane", noSpace: true},
 	// A value file's state is unknown afterwards, and the next snapshot would reference it.
 	{lane: "SnapshotLane", filePrefix: check.ValuePrefix, ops: []string{"create", "write", "sync"}},
 	{lane: "SnapshotLane", during: "value", ops: []string{"syncdir"}},
@@ -52,14 +52,14 @@ func mayEndMember(site world.Site, err error) bool {
 
 // isDiskError reports whether err wraps an error that the member's disk has returned to this
 // process.
-func isDiskError(s *cluster.Seat, err error) bool {
+func isDiskError(s *cluster.Replica, err error) bool {
 	_, injected := world.SiteOf(err)
 	return injected && s.Refusals() > s.RefusalsAtStart && !errors.Is(err, wal.ErrCorrupt)
 }
 
-var diskErrorExcuse = cluster.Excuse{
-	Why: verdict.DiskError.Name,
-	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+var diskErrorExit = cluster.AllowedExit{
+	Exemption: verdict.DiskError.Name,
+	Applies: func(s *cluster.Replica, err error, starting bool) bool {
 		cause, _ := world.SiteOf(err)
 		switch {
 		case !isDiskError(s, err):

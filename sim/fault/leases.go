@@ -5,13 +5,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 type leaderChurn struct {
@@ -60,7 +60,7 @@ func (c *leaderChurn) sendLeaseRequests(f *injection) {
 	session := c.session
 	for _, s := range c.clients.Sessions {
 		if s.Keeping && f.unnamedRNG().Permille(700) {
-			s.RenewOnce(s.Lease, func(*leases.Answer) {})
+			s.RenewOnce(s.Lease, func(*leases.TTLCall) {})
 		}
 	}
 	switch {
@@ -107,12 +107,12 @@ func (sf *secondFailure) inject(f *injection) bool {
 
 func (sf *secondFailure) grantLongLease() {
 	s := sf.session
-	sf.World.After(s.Chance.Duration(0, time.Second), world.Client, func() {
+	sf.World.After(s.Rand.Duration(0, time.Second), world.Client, func() {
 		if sf.clients.Ended() || sf.clients.HistoryFull() || s.Client.Op >= 0 {
 			return
 		}
-		s.Move()
-		s.Grant(&pb.LeaseGrantRequest{TTL: s.Chance.Between(20, 40)}, func(ok bool) {
+		s.SwitchEndpoint()
+		s.Grant(&pb.LeaseGrantRequest{TTL: s.Rand.Between(20, 40)}, func(ok bool) {
 			s.Abandon()
 			if !ok {
 				sf.grantLongLease()
@@ -122,7 +122,7 @@ func (sf *secondFailure) grantLongLease() {
 }
 
 // failSuccessor waits for a leader other than former, and crashes it.
-func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Seat, until time.Duration) {
+func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Replica, until time.Duration) {
 	sf.Effects.After(5*time.Millisecond, func() {
 		l, s := sf.Leader(), sf.session
 		switch {
@@ -145,11 +145,11 @@ func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Seat, u
 		if rng.Permille(500) { // crash around the time of the response
 			fail(rng.Duration(0, 40*time.Millisecond))
 		}
-		s.RenewOnce(s.Lease, func(answer *leases.Answer) {
+		s.RenewOnce(s.Lease, func(answer *leases.TTLCall) {
 			switch answer.Outcome {
-			case linearizability.Answered:
+			case linearizability.Succeeded:
 				markFailedTwice.Hit()
-			case linearizability.Refused:
+			case linearizability.Rejected:
 				sf.grantLongLease()
 			}
 			fail(rng.Duration(0, 300*time.Millisecond))

@@ -7,10 +7,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // newMalformedMessages precedes some messages with a copy that is cut short, or of an unknown kind,
@@ -21,7 +21,7 @@ func newMalformedMessages(in *Injector) actions {
 	in.On.Receiving.Add(func(p *cluster.Process, from port.MemberID, payload []byte) []byte {
 		// Other kinds are far rarer than Raft's messages.
 		if rng != nil && len(payload) > 0 &&
-			(rng.Permille(50) || node.MessageKind(payload) != "raft") {
+			(rng.Permille(50) || wire.MessageKind(payload) != "raft") {
 			p.Member.Receive(from, malform(payload, rng)) // past the listeners, which decode it
 		}
 		return payload
@@ -43,14 +43,14 @@ func newMalformedMessages(in *Injector) actions {
 }
 
 // malform returns a copy of a message that is certainly invalid, or nil. It keeps the trailer that
-// names the sender's history (node/internal/wire).
+// names the sender's history (node/wire).
 func malform(payload []byte, rng *prng.Source) []byte {
 	const sealedFlag, sealBytes, unknownKind, shortestMessage = 0x80, 9, 0x7f, 8
 	body, seal := payload, []byte(nil)
 	if payload[0]&sealedFlag != 0 {
 		body, seal = payload[:len(payload)-sealBytes], payload[len(payload)-sealBytes:]
 	}
-	kind := node.MessageKind(payload)
+	kind := wire.MessageKind(payload)
 	switch rare := rng.Intn(50); {
 	case rare == 0:
 		return []byte{body[0] | sealedFlag}

@@ -10,7 +10,7 @@ import (
 // No seed calls them, and a batch fails if one undoes damage.
 
 // RepairDisks heals a member's full disks and I/O errors.
-func RepairDisks(s *cluster.Seat) {
+func RepairDisks(s *cluster.Replica) {
 	for _, name := range cluster.DiskNames {
 		s.Host.Disk(name).Drain()
 		s.Host.Disk(name).FailSyncs(0)
@@ -24,35 +24,35 @@ func RepairDisks(s *cluster.Seat) {
 
 // RepairAllDisks is RepairDisks for all members.
 func RepairAllDisks(in *Injector) {
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		RepairDisks(s)
 	}
 }
 
-// MendDisks removes the matching defects from a member's disks.
-func MendDisks(s *cluster.Seat, match func(world.Defect) bool) {
+// RemoveDefects removes the matching defects from a member's disks.
+func RemoveDefects(s *cluster.Replica, match func(world.Defect) bool) {
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s) // the member may have read them already
 	for _, name := range cluster.DiskNames {
-		s.Host.Disk(name).Mend(match)
+		s.Host.Disk(name).RepairDefects(match)
 		s.Host.Disk(name).Direct()
 	}
 }
 
-// AnyDefect makes MendDisks remove all defects.
+// AnyDefect makes RemoveDefects remove all defects.
 func AnyDefect(world.Defect) bool { return true }
 
-// MendValues removes the defects of all members' value files.
-func MendValues(c *cluster.Cluster) {
-	for _, s := range c.Seats {
-		MendDisks(s, func(d world.Defect) bool { return check.IsValueFile(d.File) })
+// RemoveValueDefects removes the defects of all members' value files.
+func RemoveValueDefects(c *cluster.Cluster) {
+	for _, s := range c.Replicas {
+		RemoveDefects(s, func(d world.Defect) bool { return check.IsValueFile(d.File) })
 	}
 }
 
-// PutDisksBack undoes a wipe. The member must be down.
-func PutDisksBack(s *cluster.Seat) {
+// RevertDisks undoes a wipe. The member must be down.
+func RevertDisks(s *cluster.Replica) {
 	s.Cluster.Story.Say("%s gets its disks back", s.Name)
-	s.PutBack()
-	s.PutBack = nil
+	s.Reverted()
+	s.Reverted = nil
 	s.LacksUpTo = 0
 	*DisksOf(s) = Disks{operatorRNG: DisksOf(s).operatorRNG}
 }

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 const invariantLowSpace = "a member knows whether it is short of space"
@@ -17,8 +19,8 @@ const invariantLowSpace = "a member knows whether it is short of space"
 // memory limit. That member raises the NOSPACE alarm, and clears it when the limit is lifted.
 type memoryLimits struct {
 	*Injector
-	limited        *cluster.Seat // nil if no member is limited
-	rejectSnapshot bool          // the next received snapshot does not fit in memory
+	limited        *cluster.Replica // nil if no member is limited
+	rejectSnapshot bool             // the next received snapshot does not fit in memory
 }
 
 // wasLimited records that a process has had a memory limit or a bounded disk.
@@ -27,11 +29,11 @@ type wasLimited bool
 // snapshotRefusals counts the snapshots that have not fit beside a process's state.
 type snapshotRefusals int
 
-// spooledSnapshotExcuse lets a member restart only if a retry has lacked memory too.
-var spooledSnapshotExcuse = cluster.Excuse{
-	Why: verdict.SpooledSnapshot.Name,
-	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		return !starting && errors.Is(err, node.ErrReopen) &&
+// spooledSnapshotExit lets a member restart only if a retry has lacked memory too.
+var spooledSnapshotExit = cluster.AllowedExit{
+	Exemption: verdict.SpooledSnapshot.Name,
+	Applies: func(s *cluster.Replica, err error, starting bool) bool {
+		return !starting && errors.Is(err, core.ErrReopen) &&
 			*cluster.Local[snapshotRefusals](s.Process) > 1
 	},
 }
@@ -44,13 +46,13 @@ func newMemoryLimits(in *Injector) actions {
 	in.On.Wiring.Add(m.wire)
 	in.On.TurnEnded.Add(func(p *cluster.Process) bool {
 		limited := cluster.Local[wasLimited](p)
-		if m.limited == p.Seat || p.Seat.Host.Disk("snap").Bounded() {
+		if m.limited == p.Replica || p.Replica.Host.Disk("snap").Bounded() {
 			*limited = true
 		}
 		if !bool(*limited) {
-			if s := p.Member.Status(); s.Short || s.Health.Cause == node.DiskFull {
+			if s := p.Member.Status(); s.NeedsSpaceAlarm || s.Health.Cause == node.DiskFull {
 				in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit",
-					p.Seat.Name)
+					p.Replica.Name)
 			}
 		}
 		m.checkJoiner(p)
@@ -60,14 +62,14 @@ func newMemoryLimits(in *Injector) actions {
 }
 
 func (m *memoryLimits) wire(p *cluster.Process, ports *node.Ports) {
-	lane := p.Seat.Host.LaneApart("space", m.Setup.DiskLeast, m.Setup.DiskMost)
-	ports.Space = &node.SpacePorts{Lane: lane, MemoryLimit: func() space.Limit {
-		if m.limited == p.Seat {
+	lane := p.Replica.Host.LaneApart("space", m.Setup.MinDiskLatency, m.Setup.MaxDiskLatency)
+	ports.Space = &quota.SpacePorts{Lane: lane, MemoryLimit: func() space.Limit {
+		if m.limited == p.Replica {
 			return space.Limit{Bytes: 128} // less than one key takes
 		}
 		return space.Limit{Bytes: space.Unbounded}
 	}}
-	ports.BothFit = func(int64) error {
+	ports.CheckSnapshotMemory = func(int64) error {
 		refusals := cluster.Local[snapshotRefusals](p)
 		// The faults of a focused run end before the retry, which must lack memory too.
 		retry := *refusals == 1 && (!m.Healed || m.Setup.Kind != "")
@@ -100,8 +102,8 @@ func (m *memoryLimits) inject(f *injection) bool {
 		}
 	}).For(d)
 	m.Effects.After(d, func() {
-		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.Calm() > d
-		if undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().Short {
+		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.FaultFree() > d
+		if undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().NeedsSpaceAlarm {
 			m.Failf(invariantLowSpace, "%s has had too little memory for %v, and does not report it", s.Name, d)
 		}
 	})
@@ -115,20 +117,20 @@ type overdrawnSince time.Duration
 // although all others are healthy, and no alarm bounds the data.
 func (m *memoryLimits) checkJoiner(p *cluster.Process) {
 	since, now := cluster.Local[overdrawnSince](p), m.World.Now()
-	if m.limited != p.Seat || p.Published > 0 || !m.Setup.Publishing || !m.isSpareLaggard(p) {
+	if m.limited != p.Replica || p.Published > 0 || !m.Setup.Publishing || !m.isSpareLaggard(p) {
 		*since = 0
 	} else if *since == 0 {
 		*since = overdrawnSince(now)
-	} else if d := now - time.Duration(*since); d > 2*time.Second && p.Seat.Host.Calm() > d {
-		m.Failf(invariantLowSpace, "%s has caught up for %v without the memory", p.Seat.Name, d)
+	} else if d := now - time.Duration(*since); d > 2*time.Second && p.Replica.Host.FaultFree() > d {
+		m.Failf(invariantLowSpace, "%s has caught up for %v without the memory", p.Replica.Name, d)
 	}
 }
 
 func (m *memoryLimits) isSpareLaggard(p *cluster.Process) bool {
 	v := p.Member.AcquireView()
 	defer v.Release()
-	impaired := func(s *cluster.Seat) bool {
-		return s != p.Seat && (s.Process == nil || s.Unready() || s.Reads != 0 ||
+	impaired := func(s *cluster.Replica) bool {
+		return s != p.Replica && (s.Process == nil || s.Unready() || s.Reads != 0 ||
 			s.Host.Disk("snap").Bounded() || s.Process.Member.Status().Health.Cause != node.Healthy)
 	}
 	return v.Keys() > 0 && len(v.Alarms()) == 0 && p.Member.Status().Health.Cause == node.Lagging &&

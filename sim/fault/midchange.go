@@ -7,12 +7,12 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -22,7 +22,7 @@ type midChangeCrash struct {
 	injector *Injector
 	rng      *prng.Source
 	// onCrash is called after the leader's crash.
-	onCrash func(*cluster.Seat)
+	onCrash func(*cluster.Replica)
 
 	// These are set once a leader sends a change.
 	leader  *cluster.Process
@@ -44,14 +44,14 @@ func newMidChangeCrashes(in *Injector) actions {
 		if in.AwaitsChange() {
 			return false
 		}
-		in.KillWithinChange(rng, func(s *cluster.Seat) { s.StartAfter(d) })
+		in.KillWithinChange(rng, func(s *cluster.Replica) { s.StartAfter(d) })
 		return true
 	}}
 }
 
 // KillWithinChange crashes the leader that sends the next membership change, and then calls
 // onCrash.
-func (in *Injector) KillWithinChange(rng *prng.Source, onCrash func(*cluster.Seat)) {
+func (in *Injector) KillWithinChange(rng *prng.Source, onCrash func(*cluster.Replica)) {
 	in.midChange = &midChangeCrash{injector: in, rng: rng, onCrash: onCrash}
 }
 
@@ -63,7 +63,7 @@ func (in *Injector) EndMidChange() { in.midChange = nil }
 
 // shouldDrop reports whether an outgoing message is to be dropped.
 func (m *midChangeCrash) shouldDrop(sent cluster.Message) bool {
-	from, to, payload := sent.From.Seat, sent.To, sent.Payload
+	from, to, payload := sent.From.Replica, sent.To, sent.Payload
 	if m == nil || m.leader != nil && m.leader != from.Process {
 		return false
 	}
@@ -77,7 +77,7 @@ func (m *midChangeCrash) shouldDrop(sent cluster.Message) bool {
 
 // maybeBegin reports whether a message has an uncommitted membership change. If so, it draws the
 // filters, and schedules the crash.
-func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) bool {
+func (m *midChangeCrash) maybeBegin(from *cluster.Replica, msg *raftpb.Message) bool {
 	i := slices.IndexFunc(msg.GetEntries(), func(e *raftpb.Entry) bool {
 		return e.GetType() == raftpb.EntryConfChange && e.GetIndex() > msg.GetCommit()
 	})
@@ -89,7 +89,7 @@ func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) boo
 	m.leader, m.index, m.filters = leader, msg.GetEntries()[i].GetIndex(), map[port.MemberID]dropFilter{}
 	draw := func() dropFilter { return dropFilter{m.rng.Permille(500), m.rng.Permille(500)} }
 	subject := draw() // for the changed member; most others get the opposite
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		filter := subject
 		if uint64(s.Peer.ID) != change.GetNodeId() {
 			if filter = (dropFilter{!subject.dropCommit, !subject.dropLaterEntries}); m.rng.Permille(300) {
@@ -101,8 +101,8 @@ func (m *midChangeCrash) maybeBegin(from *cluster.Seat, msg *raftpb.Message) boo
 	}
 	from.Host.Do(0, world.Fault, func() { // a no-op entry after the change
 		noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
-		statemachine.Itself.Sign(noop)
-		leader.Member.Propose(node.Rank{}, noop, func(node.Applied, error) {})
+		statemachine.MemberCaller.Sign(noop)
+		leader.Member.Propose(core.Priority{}, noop, func(core.Applied, error) {})
 	})
 	in.After(m.rng.Duration(0, 5*in.Setup.Node.TickInterval), func() {
 		if in.midChange != m {

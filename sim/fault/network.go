@@ -10,13 +10,13 @@ import (
 )
 
 // cutLink is one blocked direction between two members.
-type cutLink struct{ from, to *cluster.Seat }
+type cutLink struct{ from, to *cluster.Replica }
 
 func (c cutLink) String() string { return c.from.Name + ">" + c.to.Name }
 
 // injectPartition isolates one member, splits the cluster in two, or cuts random directions.
 func injectPartition(in *Injector, f *injection) bool {
-	if len(in.Seats) < 2 {
+	if len(in.Replicas) < 2 {
 		return false
 	}
 	var cuts []cutLink
@@ -25,12 +25,12 @@ func injectPartition(in *Injector, f *injection) bool {
 	single := f.boolean("lone", 500)
 	victim := f.runningMember(nameIf(single, "who"))
 	d := f.duration()
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		draw := f.boolean(nameIf(!single && !scattered, "side."+s.Name), 500)
 		side = append(side, single && s == victim || !single && draw)
 	}
-	for i, a := range in.Seats {
-		for j, b := range in.Seats {
+	for i, a := range in.Replicas {
+		for j, b := range in.Replicas {
 			draw := f.boolean(nameIf(scattered && i != j, "cut."+a.Name+"."+b.Name), 300)
 			split := side[i] && !side[j]
 			if reversed {
@@ -61,7 +61,7 @@ func injectPartition(in *Injector, f *injection) bool {
 // highlightPartition names the two sides, without members that have left the cluster.
 func (in *Injector) highlightPartition(side []bool, oneWay, reversed bool, d time.Duration) {
 	var from, to []string
-	for i, s := range in.Seats {
+	for i, s := range in.Replicas {
 		switch {
 		case s.Gone:
 		case side[i] != reversed:
@@ -80,7 +80,7 @@ func (in *Injector) highlightPartition(side []bool, oneWay, reversed bool, d tim
 	in.Story.Highlight(format, d, strings.Join(from, " "), strings.Join(to, " "))
 }
 
-func (in *Injector) isolate(s *cluster.Seat, d time.Duration) {
+func (in *Injector) isolate(s *cluster.Replica, d time.Duration) {
 	in.Story.Highlight("%s is isolated for %v", s.Name, d)
 	in.Counts.Partitions++
 	in.Effects.Isolate(s.Host).For(d)
@@ -88,8 +88,8 @@ func (in *Injector) isolate(s *cluster.Seat, d time.Duration) {
 
 // forEachLink calls hit for all links, or for a random share of them.
 func (i *injection) forEachLink(all bool, permille int, hit func(from, to *world.Host)) {
-	for _, a := range i.injector.Seats {
-		for _, b := range i.injector.Seats {
+	for _, a := range i.injector.Replicas {
+		for _, b := range i.injector.Replicas {
 			if a != b && (all || i.boolean("link."+a.Name+"."+b.Name, permille)) {
 				hit(a.Host, b.Host)
 			}
@@ -99,16 +99,16 @@ func (i *injection) forEachLink(all bool, permille int, hit func(from, to *world
 
 // injectLossyLinks makes some or all links drop, duplicate, delay and reorder messages.
 func injectLossyLinks(in *Injector, f *injection) bool {
-	weather := world.Weather{Loss: f.intn("loss", 400), Repeat: f.intn("repeat", 400), Reorder: f.intn("reorder", 1000), Tail: f.intn("tail", 300),
-		DelayLeast: f.timeBetween("delay", 0, 20*time.Millisecond), DelayTail: f.timeBetween("late", 0, 5*time.Second), BulkBytesPerSecond: 1 << 20}
-	weather.DelayMost = weather.DelayLeast + f.timeBetween("more", 0, 100*time.Millisecond)
+	linkConditions := world.LinkConditions{Loss: f.intn("loss", 400), Repeat: f.intn("repeat", 400), Reorder: f.intn("reorder", 1000), Tail: f.intn("tail", 300),
+		MinDelay: f.timeBetween("delay", 0, 20*time.Millisecond), DelayTail: f.timeBetween("late", 0, 5*time.Second), BulkBytesPerSecond: 1 << 20}
+	linkConditions.MaxDelay = linkConditions.MinDelay + f.timeBetween("more", 0, 100*time.Millisecond)
 	d := f.duration()
 	everywhere := f.boolean("everywhere", 500)
 	in.Story.Highlight("%s links drop %d%% and duplicate %d%% of messages for %v",
-		allOrSome(everywhere), weather.Loss/10, weather.Repeat/10, d)
+		allOrSome(everywhere), linkConditions.Loss/10, linkConditions.Repeat/10, d)
 	in.Story.Say("they reorder %d%%, and delay %d%% by up to %v",
-		weather.Reorder/10, weather.Tail/10, weather.DelayTail)
-	f.forEachLink(everywhere, 400, func(a, b *world.Host) { in.Effects.Degrade(a, b, weather).For(d) })
+		linkConditions.Reorder/10, linkConditions.Tail/10, linkConditions.DelayTail)
+	f.forEachLink(everywhere, 400, func(a, b *world.Host) { in.Effects.Degrade(a, b, linkConditions).For(d) })
 	return true
 }
 
@@ -164,7 +164,7 @@ const BucketEffect = "unreliable bucket"
 // injectBucketFault makes the backup bucket unavailable, full or slow, or loses its responses and
 // delays its requests.
 func injectBucketFault(in *Injector, f *injection) bool {
-	t := world.BucketTrouble{Away: f.boolean("away", 250), Full: f.boolean("full", 150)}
+	t := world.BucketFaults{Away: f.boolean("away", 250), Full: f.boolean("full", 150)}
 	if f.boolean("loses", 500) {
 		t.LostAnswers, t.Late = int(f.between("answers", 200, 1000)), f.timeBetween("late", 0, 10*sec)
 	}
@@ -172,15 +172,15 @@ func injectBucketFault(in *Injector, f *injection) bool {
 		t.Slow = f.timeBetween("slower", 100*ms, 6*sec)
 	}
 	d := f.duration()
-	if in.Bucket == nil || in.Bucket.Trouble != (world.BucketTrouble{}) {
+	if in.Bucket == nil || in.Bucket.Faults != (world.BucketFaults{}) {
 		return false
 	}
 	in.Story.Highlight("the backup bucket is unreliable for %v", d)
 	in.Story.Say("bucket faults: %+v", t)
-	in.Bucket.Trouble = t
+	in.Bucket.Faults = t
 	in.Effects.Global(BucketEffect, func(on bool) {
 		if !on {
-			in.Bucket.Trouble = world.BucketTrouble{}
+			in.Bucket.Faults = world.BucketFaults{}
 		}
 	}).For(d)
 	return true

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"time"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/fault/damage"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 var (
@@ -37,10 +37,10 @@ func injectOldCopy(in *Injector, f *injection) bool {
 // Revert copies a member's disks while it is down, and restores the copy later. The other members
 // keep running, or are stopped too, so that no leader remembers its acknowledgements. evidence.go
 // checks that they expose the copy.
-func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng.Source) {
+func (in *Injector) Revert(s *cluster.Replica, revertAfter time.Duration, rng *prng.Source) {
 	crash(s, false, ", and its disks are copied")
 	old, err := wal.Verify(s.Host.Disk("wal"))
-	flags, restoreFiles, restorePromises := s.Flags, s.Host.Save(), check.SavePromises(s)
+	flags, restoreFiles, restoreSentState := s.Flags, s.Host.Save(), check.SaveSentState(s)
 	stopOthers := rng.Permille(600)
 	in.Effects.After(revertAfter, func() {
 		if err != nil || !isHealthy(s) ||
@@ -65,7 +65,7 @@ func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng
 			markOldCopy.HitIf(stopOthers)
 			markOldCopyLive.HitIf(!stopOthers)
 			restoreFiles()
-			restorePromises()
+			restoreSentState()
 			damage.RecordCorruption(s)
 			s.Behind = current.End().Index
 			s.LacksUpTo = in.checks.Next
@@ -76,8 +76,8 @@ func (in *Injector) Revert(s *cluster.Seat, revertAfter time.Duration, rng *prng
 }
 
 // isOldCopy reports whether a member correctly reports its data as stale.
-func isOldCopy(s *cluster.Seat, err error, _ bool) bool {
-	stale := DisksOf(s).lostIncarnation > 0 && DisksOf(s).foundStale && errors.Is(err, node.ErrStaleData)
+func isOldCopy(s *cluster.Replica, err error, _ bool) bool {
+	stale := DisksOf(s).lostIncarnation > 0 && DisksOf(s).foundStale && errors.Is(err, core.ErrStaleData)
 	markOldCopyDetected.HitIf(stale)
 	return stale
 }

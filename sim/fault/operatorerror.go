@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/stock"
+	"github.com/detcd/detcd/sim/fault/damage"
+	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // The operator stops a member, and mistakenly moves or removes files, or changes flags. The
@@ -28,7 +28,7 @@ type mistake struct {
 // mistakeKinds lists the operator errors. apply reports whether it had any effect.
 var mistakeKinds = []struct {
 	description string
-	apply       func(in *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool
+	apply       func(in *Injector, s *cluster.Replica, m *mistake, rng *prng.Source) bool
 }{
 	{"is restarted with the wrong --wal-dir", setWrongWALDir},
 	{"has its WAL moved", moveWAL},
@@ -41,15 +41,15 @@ var mistakeKinds = []struct {
 
 // newOperatorErrors also gives some members a separate --wal-dir.
 func newOperatorErrors(in *Injector) actions {
-	maybeSeparateWAL := func(s *cluster.Seat) {
+	maybeSeparateWAL := func(s *cluster.Replica) {
 		if s.Starts == 0 && DisksOf(s).operatorRNG.Permille(400) {
 			s.Flags.WALDir = filepath.FromSlash("/log")
 		}
 	}
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		maybeSeparateWAL(s)
 	}
-	in.On.Seated.Add(maybeSeparateWAL)
+	in.On.ReplicaAdded.Add(maybeSeparateWAL)
 	return persistent(in, injectOperatorError)
 }
 
@@ -69,19 +69,19 @@ func injectOperatorError(in *Injector, f *injection) bool {
 }
 
 // freshPath returns an unused path.
-func freshPath(s *cluster.Seat, name string) string {
+func freshPath(s *cluster.Replica, name string) string {
 	return filepath.FromSlash(fmt.Sprintf("/%s-%d", name, s.Cluster.Stamp()))
 }
 
 // LogDir returns the WAL directory of a member whose flags are correct.
-func LogDir(s *cluster.Seat) string {
+func LogDir(s *cluster.Replica) string {
 	dir, _ := datadir.FindLog(s.Host.Tree(), cmp.Or(s.Flags.WALDir, s.Flags.DataDir))
 	return dir
 }
 
-func memberDir(s *cluster.Seat) string { return filepath.Join(s.Flags.DataDir, datadir.MemberName) }
+func memberDir(s *cluster.Replica) string { return filepath.Join(s.Flags.DataDir, datadir.MemberName) }
 
-func setWrongWALDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
+func setWrongWALDir(_ *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) bool {
 	if s.Flags.WALDir != "" {
 		s.Flags.WALDir = ""
 	} else {
@@ -91,7 +91,7 @@ func setWrongWALDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bo
 	return true
 }
 
-func moveWAL(_ *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool {
+func moveWAL(_ *Injector, s *cluster.Replica, m *mistake, rng *prng.Source) bool {
 	m.movedWALDir = freshPath(s, "moved")
 	s.Flags.RepairFromPeers = false
 	to := m.movedWALDir
@@ -102,7 +102,7 @@ func moveWAL(_ *Injector, s *cluster.Seat, m *mistake, rng *prng.Source) bool {
 }
 
 // moveMemberDir moves only member/ to a new data directory, as many scripts do.
-func moveMemberDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
+func moveMemberDir(_ *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) bool {
 	from := memberDir(s)
 	s.Flags.DataDir = freshPath(s, "volume")
 	return s.Host.Tree().Move(from, memberDir(s)) == nil
@@ -110,7 +110,7 @@ func moveMemberDir(_ *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) boo
 
 // removeDataDir deletes the data directory, or only member/. A separate WAL directory survives, and
 // may have all that the member needs.
-func removeDataDir(in *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) bool {
+func removeDataDir(in *Injector, s *cluster.Replica, _ *mistake, rng *prng.Source) bool {
 	if !in.ledger.MayWipe(s) {
 		return false
 	}
@@ -125,7 +125,7 @@ func removeDataDir(in *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) 
 }
 
 // damageMetadataFiles deletes or truncates the dispensable text files of a data directory.
-func damageMetadataFiles(_ *Injector, s *cluster.Seat, _ *mistake, rng *prng.Source) bool {
+func damageMetadataFiles(_ *Injector, s *cluster.Replica, _ *mistake, rng *prng.Source) bool {
 	tree, truncate := s.Host.Tree(), rng.Permille(500)
 	for _, path := range []string{
 		filepath.Join(memberDir(s), datadir.FormatName),
@@ -143,7 +143,7 @@ func damageMetadataFiles(_ *Injector, s *cluster.Seat, _ *mistake, rng *prng.Sou
 	return true
 }
 
-func startStockEtcd(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
+func startStockEtcd(in *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) bool {
 	if served, err := stock.Start(s.Host.Tree(), s.Flags.DataDir, s.Flags.WALDir); served ||
 		err != nil {
 		in.Failf("stock etcd does nothing to the data of detcd",
@@ -153,7 +153,7 @@ func startStockEtcd(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) b
 }
 
 // toggleRepair toggles --repair-from-peers, which has no effect until the member's data is lost.
-func toggleRepair(in *Injector, s *cluster.Seat, _ *mistake, _ *prng.Source) bool {
+func toggleRepair(in *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) bool {
 	s.Flags.RepairFromPeers = !s.Flags.RepairFromPeers && in.MembersChange()
 	return in.MembersChange()
 }

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/sim/fault/damage"
+	"github.com/detcd/detcd/sim/fault/effect"
 )
 
 // injectCrash kills a member's process, or cuts its host's power, which loses unsynced writes.
@@ -23,17 +23,17 @@ func injectCrash(in *Injector, f *injection) bool {
 	case 0:
 		doCrash()
 	case 1:
-		s.Host.ArmFuse(dirOp, true, doCrash)
+		s.Host.ArmCrash(dirOp, true, doCrash)
 	case 2:
-		s.Host.ArmFuse(earlyOp, false, doCrash)
+		s.Host.ArmCrash(earlyOp, false, doCrash)
 	case 3:
-		s.Host.ArmFuse(lateOp, false, doCrash)
+		s.Host.ArmCrash(lateOp, false, doCrash)
 	}
 	return true
 }
 
 // crash kills a member or cuts its power, and schedules its restart.
-func crash(s *cluster.Seat, powerLoss bool, suffix string) {
+func crash(s *cluster.Replica, powerLoss bool, suffix string) {
 	if s.Host.Up() {
 		s.Cluster.Story.Highlight("%s %s"+suffix, s.Name, crashVerb(powerLoss))
 		s.Restart(powerLoss)
@@ -43,7 +43,7 @@ func crash(s *cluster.Seat, powerLoss bool, suffix string) {
 // injectBlackout crashes some or all members at nearly the same time.
 func injectBlackout(in *Injector, f *injection) bool {
 	all := f.boolean("all", 600)
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		hit, powerLoss := f.boolean(nameIf(!all, "hits."+s.Name), 700), f.boolean("power."+s.Name, 900)
 		if after := f.timeBetween("after."+s.Name, 0, 20*ms); all || hit {
 			in.Effects.After(after, func() { crash(s, powerLoss, " in a correlated failure") })
@@ -71,7 +71,7 @@ func injectRestart(in *Injector, f *injection) bool {
 }
 
 // Stop shuts a member down gracefully, and then calls done.
-func (in *Injector) Stop(s *cluster.Seat, done func()) {
+func (in *Injector) Stop(s *cluster.Replica, done func()) {
 	in.Story.Highlight("%s shuts down gracefully", s.Name)
 	s.Stopping = true
 	in.Counts.Stops++
@@ -83,7 +83,7 @@ func (in *Injector) Stop(s *cluster.Seat, done func()) {
 					return
 				}
 				in.Story.Say("%s has stopped", s.Name)
-				in.clients.CloseDoor(p, done)
+				in.clients.StopServing(p, done)
 			})
 		})
 	})
@@ -118,14 +118,14 @@ func injectSuspend(in *Injector, f *injection) bool {
 	return true
 }
 
-func takeDown(s *cluster.Seat, powerLoss bool, d time.Duration) {
+func takeDown(s *cluster.Replica, powerLoss bool, d time.Duration) {
 	s.Cluster.Story.Highlight("%s is down for %v", s.Name, d)
 	s.Crash(powerLoss)
 	s.StartAfter(d)
 }
 
 // isHealthy reports whether a member is running normally, on intact and working disks.
-func isHealthy(s *cluster.Seat) bool {
+func isHealthy(s *cluster.Replica) bool {
 	return s.Process != nil && !s.Process.Failed && !s.Host.Paused() && !s.Stopping &&
 		s.Began && !damage.Damaged(s) &&
 		!s.Cluster.Effects.Has(s.Host, effect.FullDisk, effect.FailingDisk)

@@ -1,7 +1,7 @@
 package fault
 
 import (
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -17,17 +17,17 @@ func newRecoveryFlags(in *Injector) actions {
 	repair := rng.Permille(600)
 	force := rng.Permille(600)
 	in.AllowChanges()
-	configure := func(s *cluster.Seat) {
+	configure := func(s *cluster.Replica) {
 		s.Flags.RepairFromPeers = repair
 		// The first start consumes the flag. On a member with data it would remove the others.
 		s.Flags.ForceNewCluster = force && rng.Permille(700)
 	}
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		configure(s)
 	}
-	in.On.Seated.Add(configure)
+	in.On.ReplicaAdded.Add(configure)
 	in.On.Started.Add(func(p *cluster.Process) {
-		s := p.Seat
+		s := p.Replica
 		markUnusedForce.HitIf(s.Flags.ForceNewCluster && s.Began && len(in.Voters()) > 1)
 	})
 	return persistent(in, injectFlagChange)
@@ -57,7 +57,7 @@ func injectFlagChange(in *Injector, f *injection) bool {
 
 // RearmForce makes --force-new-cluster effective again for a stopped member that has consumed it.
 // That takes one start without the flag.
-func RearmForce(s *cluster.Seat) {
+func RearmForce(s *cluster.Replica) {
 	if s.Flags.ForceNewCluster {
 		s.Flags.ForceNewCluster = false
 		s.Start(false)

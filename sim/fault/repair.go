@@ -6,33 +6,34 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/damage"
 )
 
 // The simulated operator follows "Replace a member" in docs/disaster-recovery.md. Apart from the
 // product's own repairs, that is the only way in which a cluster gets rid of damage.
 
-// damageExcuse lets a damaged member exit or refuse to start, and calls the operator.
-func (in *Injector) damageExcuse(
-	e verdict.Exemption, expected func(s *cluster.Seat, err error, starting bool) bool,
-) cluster.Excuse {
-	applies := func(s *cluster.Seat, err error, starting bool) bool {
+// damageExit lets a damaged member exit or refuse to start, and calls the operator.
+func (in *Injector) damageExit(
+	e verdict.Exemption, expected func(s *cluster.Replica, err error, starting bool) bool,
+) cluster.AllowedExit {
+	applies := func(s *cluster.Replica, err error, starting bool) bool {
 		if !expected(s, err, starting) {
 			return false
 		}
-		if starting && !in.ByHand {
+		if starting && !in.Manual {
 			in.repair(s, err)
 		}
 		return true
 	}
-	return cluster.Excuse{Why: e.Name, Applies: applies}
+	return cluster.AllowedExit{Exemption: e.Name, Applies: applies}
 }
 
 // lastRepair is when a member was last started with --repair-from-peers.
@@ -46,7 +47,7 @@ const restartPause = 200 * time.Millisecond
 
 // repair restarts a refused member with --repair-from-peers. While faults last, its supervisor
 // often restarts it unchanged first, and it must refuse again.
-func (in *Injector) repair(s *cluster.Seat, refusal error) {
+func (in *Injector) repair(s *cluster.Replica, refusal error) {
 	rng := DisksOf(s).operatorRNG
 	if !in.Healed && rng.Permille(400) {
 		if rng.Permille(600) && !s.Removed { // only a refusal makes the operator finish a repair
@@ -60,10 +61,10 @@ func (in *Injector) repair(s *cluster.Seat, refusal error) {
 		in.replaceDisk(s) // as advised: the damage hides which history the data belongs to
 		refusal = nil
 	case boot.Repairable(s.Host.Tree(), refusal):
-	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, node.ErrBootstrapped):
+	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, membership.ErrBootstrapped):
 		refusal = nil
-	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, node.ErrStaleData),
-		errors.Is(refusal, datadir.ErrWALPlace): // the flag keeps data that may be intact
+	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, core.ErrStaleData),
+		errors.Is(refusal, datadir.ErrWALLocation): // the flag keeps data that may be intact
 		in.replaceDisk(s)
 		refusal = nil
 	default:
@@ -86,21 +87,21 @@ func (in *Injector) repair(s *cluster.Seat, refusal error) {
 // --initial-cluster-state=existing, as the runbook does, if its repair was interrupted and no
 // marker calls the operator back. It needs both: all its initial peers may be gone, and without the
 // flag it waits under its removed id.
-func listCurrentPeers(s *cluster.Seat) {
+func listCurrentPeers(s *cluster.Replica) {
 	if *cluster.Local[lostMarker](s) && cluster.Local[lastRepair](s).at != 0 {
 		s.Flags.JoinExisting = true
 	}
 }
 
 // replaceDisk gives a member an empty disk, and the flag that forbids a bootstrap.
-func (in *Injector) replaceDisk(s *cluster.Seat) {
+func (in *Injector) replaceDisk(s *cluster.Replica) {
 	s.Flags.JoinExisting = true
 	in.Empty(s, false)
 }
 
 // replaceIfStranded follows the advice in the server log of a member whose peers have bootstrapped
 // without it.
-func (in *Injector) replaceIfStranded(s *cluster.Seat, message string) {
+func (in *Injector) replaceIfStranded(s *cluster.Replica, message string) {
 	if !strings.HasPrefix(message, "this member has no data, and its peers") {
 		return
 	}
@@ -133,21 +134,21 @@ func (in *Injector) ReplaceDamagedDisks() (replaced bool) {
 // again.
 func addStaleDiskChecks(in *Injector) {
 	in.On.Failed.Add(func(p *cluster.Process, err error) {
-		if errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData) {
-			DisksOf(p.Seat).foundStale = true
+		if errors.Is(err, membership.ErrBootstrapped) || errors.Is(err, core.ErrStaleData) {
+			DisksOf(p.Replica).foundStale = true
 		}
 	})
 	in.On.Started.Add(func(p *cluster.Process) {
-		if DisksOf(p.Seat).foundStale {
+		if DisksOf(p.Replica).foundStale {
 			in.Failf("a verdict survives a restart",
-				"%s has found its disks stale, and starts on them again", p.Seat.Name)
+				"%s has found its disks stale, and starts on them again", p.Replica.Name)
 		}
 	})
 }
 
 // removeStaleMarker deletes the file that marks the disks as stale, as an ephemeral volume does at
 // each restart. Otherwise no run would reach the defences behind that marker.
-func removeStaleMarker(s *cluster.Seat) {
+func removeStaleMarker(s *cluster.Replica) {
 	s.Cluster.Story.Say("%s loses the record that its disks are stale", s.Name)
 	path := filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.StaleName)
 	_ = s.Host.Tree().Remove(path) // it may be gone already

@@ -6,11 +6,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -36,11 +36,11 @@ type requestKey struct {
 
 type savedResponse struct {
 	payload []byte
-	starts  int // the requester's Seat.Starts when the response was sent
+	starts  int // the requester's Replica.Starts when the response was sent
 }
 
 // sequenceFields locates the sequence number in each kind of request and response: see
-// node/internal/wire/kind.go and node/transfer/wire.go. An uninitialized member ("newborn") has
+// node/wire/kind.go and node/storage/transfer/wire.go. An uninitialized member ("newborn") has
 // only one request.
 var sequenceFields = map[string]struct {
 	requestKind string
@@ -55,7 +55,7 @@ var sequenceFields = map[string]struct {
 // parseSequence returns the request kind and sequence number of a request or response. kind is
 // empty for other messages.
 func parseSequence(payload []byte) (kind, sequence string, isRequest bool) {
-	kind = node.MessageKind(payload)
+	kind = wire.MessageKind(payload)
 	if field, ok := sequenceFields[kind]; ok {
 		return field.requestKind, string(payload[field.from:field.to]), kind == field.requestKind
 	}
@@ -63,7 +63,7 @@ func parseSequence(payload []byte) (kind, sequence string, isRequest bool) {
 	if m == nil {
 		return "", "", false
 	}
-	context := m.GetEntries()[0].GetData() // see node/internal/request/reads.go
+	context := m.GetEntries()[0].GetData() // see node/request/reads.go
 	return "read", string(context[len(context)-8:]), m.GetType() == raftpb.MsgReadIndex
 }
 
@@ -76,25 +76,25 @@ func newStaleResponses(in *Injector) actions {
 // handleSent saves a response, or replays a saved one for a matching request.
 func (r *staleResponses) handleSent(m cluster.Message) {
 	kind, sequence, isRequest := parseSequence(m.Payload)
-	p, from := m.From, m.From.Seat.Peer.ID
+	p, from := m.From, m.From.Replica.Peer.ID
 	// A member that loses its state may reuse an incarnation. It can then recognize a stale
 	// response only while it is uninitialized (message kind "newborn").
 	if kind == "" || r.Healed || kind != "newborn" && mayRepeatIncarnation(r.Injector) {
 		return
 	}
 	if !isRequest {
-		if to, err := r.SeatOf(r.NameOf(m.To)); err == nil {
+		if to, err := r.ReplicaOf(r.NameOf(m.To)); err == nil {
 			r.responses[requestKey{m.To, from, kind, sequence}] = savedResponse{m.Payload, to.Starts}
 		}
 		return
 	}
 	key := requestKey{from, m.To, kind, sequence}
-	if old, ok := r.responses[key]; ok && old.starts < p.Seat.Starts {
+	if old, ok := r.responses[key]; ok && old.starts < p.Replica.Starts {
 		delete(r.responses, key)
-		p.Seat.Host.Do(0, world.Fault, func() {
+		p.Replica.Host.Do(0, world.Fault, func() {
 			markStaleResponse.Hit()
 			r.Story.Say("%s receives a stale response that %s sent to its process %d (%s)",
-				p.Seat.Name, r.NameOf(m.To), old.starts, kind)
+				p.Replica.Name, r.NameOf(m.To), old.starts, kind)
 			p.Member.Receive(m.To, old.payload)
 		})
 	}
@@ -111,7 +111,7 @@ func (r *staleResponses) restartTwice(f *injection) bool {
 	return true
 }
 
-func (r *staleResponses) restart(s *cluster.Seat, downtime time.Duration, done func()) {
+func (r *staleResponses) restart(s *cluster.Replica, downtime time.Duration, done func()) {
 	if r.Healed || !isHealthy(s) {
 		return
 	}
@@ -122,7 +122,7 @@ func (r *staleResponses) restart(s *cluster.Seat, downtime time.Duration, done f
 }
 
 // sendRequestsWhenReady sends a read and a lease query to a member once it has a leader.
-func (r *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Duration, done func()) {
+func (r *staleResponses) sendRequestsWhenReady(s *cluster.Replica, until time.Duration, done func()) {
 	r.Effects.After(5*time.Millisecond, func() {
 		c := r.session
 		switch {
@@ -132,7 +132,7 @@ func (r *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Durat
 		default:
 			c.At, c.Calls.At = s, s
 			if lease := r.newestLease(); lease != nil {
-				c.LookAt(lease, false)
+				c.TimeToLiveOf(lease, false)
 			}
 			c.Ask("a", &pb.RangeRequest{Key: []byte(client.AuditKey)}, func(int, bool) {
 				r.After(r.Setup.Node.TickInterval, done)
@@ -143,7 +143,7 @@ func (r *staleResponses) sendRequestsWhenReady(s *cluster.Seat, until time.Durat
 
 func (r *staleResponses) newestLease() (newest *leases.Record) {
 	for _, l := range r.clients.Leases {
-		if l.Grant.Outcome == linearizability.Answered {
+		if l.Grant.Outcome == linearizability.Succeeded {
 			newest = l
 		}
 	}

@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // chunkReplayer replays a chunk of an earlier snapshot when the same sender's next transfer to that
@@ -17,9 +17,9 @@ type chunkReplayer struct {
 	recent []chunk // oldest first
 }
 
-// chunk is a message of a snapshot transfer (node/transfer).
+// chunk is a message of a snapshot transfer (node/storage/transfer).
 type chunk struct {
-	from     *cluster.Seat
+	from     *cluster.Replica
 	to       port.MemberID
 	stream   uint64
 	sequence uint32
@@ -34,7 +34,7 @@ const (
 // handleSent records a chunk, and sometimes sends one of another snapshot after it.
 func (r *chunkReplayer) handleSent(m cluster.Message) {
 	to, payload := m.To, m.Payload
-	c := chunk{from: m.From.Seat, to: to, stream: binary.LittleEndian.Uint64(payload[1:]), sequence: binary.LittleEndian.Uint32(payload[9:]), payload: payload}
+	c := chunk{from: m.From.Replica, to: to, stream: binary.LittleEndian.Uint64(payload[1:]), sequence: binary.LittleEndian.Uint32(payload[9:]), payload: payload}
 	i := slices.IndexFunc(r.recent, func(o chunk) bool {
 		return o.from == c.from && o.to == to && o.stream != c.stream && o.sequence == c.sequence+1
 	})
@@ -58,7 +58,7 @@ func newStrays(in *Injector) actions {
 	}
 	var replayer *chunkReplayer // nil unless the fault is active
 	in.On.Sent.Add(func(m cluster.Message) {
-		if replayer != nil && m.Class == port.Bulk && node.MessageKind(m.Payload) == "chunk" {
+		if replayer != nil && m.Class == port.Bulk && wire.MessageKind(m.Payload) == "chunk" {
 			replayer.handleSent(m)
 		}
 	})
@@ -91,7 +91,7 @@ func mayRepeatIncarnation(in *Injector) bool {
 // canMisdeliver reports whether a message may go to the wrong member, because the receiver checks
 // its destination or cannot be harmed. Other messages rely on the transport's addressing.
 func canMisdeliver(payload []byte) bool {
-	switch node.MessageKind(payload) {
+	switch wire.MessageKind(payload) {
 	case "raft", "forward", "chunk", "newborn", "newborn-answer":
 		return true
 	}

@@ -3,11 +3,11 @@ package fault
 import (
 	"errors"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -33,12 +33,12 @@ func PickMixed(in *Injector, force bool) {
 		permille = 500
 	}
 	if mixed := rng.Permille(permille) && in.Setup.OlderBuilds; !mixed && !force ||
-		max(len(in.Seats), in.Setup.GrowTo) < 2 || format.Newest == format.Oldest {
+		max(len(in.Replicas), in.Setup.GrowTo) < 2 || format.Newest == format.Oldest {
 		return
 	}
-	in.Setup.Faults["upgrade"] = in.Setup.Trouble / 12
+	in.Setup.Faults["upgrade"] = in.Setup.FaultPhase / 12
 	pickOlderFormat(in)
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		if rng.Permille(700) {
 			s.Reads = in.checks.Older
 			in.Story.Say("%s runs the older build", s.Name)
@@ -70,7 +70,7 @@ func injectBuildChange(in *Injector, f *injection) bool {
 
 // ChangeBuild kills a member, and selects the newer build for its next start, or with rollback the
 // older one.
-func (in *Injector) ChangeBuild(s *cluster.Seat, rollback bool) {
+func (in *Injector) ChangeBuild(s *cluster.Replica, rollback bool) {
 	if rollback {
 		downgrade(in, s)
 	} else {
@@ -84,7 +84,7 @@ func upgradeAll(in *Injector) {
 	if in.World.Stream("upgrade all").Permille(300) {
 		return
 	}
-	for _, s := range in.Seats {
+	for _, s := range in.Replicas {
 		if s.Reads != 0 {
 			upgrade(s)
 			s.Crash(false)
@@ -93,14 +93,14 @@ func upgradeAll(in *Injector) {
 }
 
 // downgrade selects the older build for a member's next start.
-func downgrade(in *Injector, s *cluster.Seat) {
-	in.Counts.SteppedBack++
+func downgrade(in *Injector, s *cluster.Replica) {
+	in.Counts.RolledBack++
 	s.Reads, *downgraded(s) = in.checks.Older, true
 	in.Story.Highlight("%s is rolled back to the older build", s.Name)
 }
 
 // upgrade selects the newer build for a member's next start.
-func upgrade(s *cluster.Seat) {
+func upgrade(s *cluster.Replica) {
 	s.Cluster.Counts.Upgraded++
 	s.Reads, *downgraded(s) = 0, false
 	s.Cluster.Story.Highlight("%s is upgraded", s.Name)
@@ -110,16 +110,16 @@ func upgrade(s *cluster.Seat) {
 // meanwhile.
 type downgradedFlag bool
 
-func downgraded(s *cluster.Seat) *downgradedFlag { return cluster.Local[downgradedFlag](s) }
+func downgraded(s *cluster.Replica) *downgradedFlag { return cluster.Local[downgradedFlag](s) }
 
 // trackMissedOlderBuilds marks older members that a new cluster's initial members or leader have
 // not heard from. The format is upgraded without them, as if they were rolled back.
 func trackMissedOlderBuilds(in *Injector) {
 	in.On.Elected.Add(func(p *cluster.Process) {
-		if in.checks.Serving() || p.Seat.Reads != 0 {
+		if in.checks.Serving() || p.Replica.Reads != 0 {
 			return
 		}
-		for _, s := range in.Seats {
+		for _, s := range in.Replicas {
 			if _, heard := p.Handshakes[s.Peer.ID]; s.Reads != 0 && !heard {
 				*downgraded(s) = true
 			}
@@ -131,7 +131,7 @@ func trackMissedOlderBuilds(in *Injector) {
 		if in.checks.Serving() || p.Member == nil || p.Member.Status().HistoryID == 0 {
 			return
 		}
-		for _, s := range in.Seats {
+		for _, s := range in.Replicas {
 			if s.Reads != 0 {
 				*downgraded(s) = true
 			}
@@ -139,16 +139,16 @@ func trackMissedOlderBuilds(in *Injector) {
 	})
 }
 
-var olderBuildExcuse = cluster.Excuse{
-	Why:     verdict.OlderBuild.Name,
-	Applies: func(s *cluster.Seat, err error, _ bool) bool { return upgradeIfOutdated(s, err) },
+var olderBuildExit = cluster.AllowedExit{
+	Exemption: verdict.OlderBuild.Name,
+	Applies:   func(s *cluster.Replica, err error, _ bool) bool { return upgradeIfOutdated(s, err) },
 }
 
 // upgradeIfOutdated reports whether a member may exit with ErrOutdated: its cluster has upgraded
 // the data format, and it was rolled back, or removed without knowing it. If so, the operator
 // upgrades it.
-func upgradeIfOutdated(s *cluster.Seat, err error) bool {
-	if !errors.Is(err, node.ErrOutdated) || !bool(*downgraded(s)) && !s.Removed {
+func upgradeIfOutdated(s *cluster.Replica, err error) bool {
+	if !errors.Is(err, core.ErrOutdated) || !bool(*downgraded(s)) && !s.Removed {
 		return false
 	}
 	s.Cluster.Counts.TooOld++

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Wall clocks are wrong from the start, and jump in both directions. Most stay wrong when the
@@ -18,11 +18,11 @@ var clockErrors = []time.Duration{
 
 func newWrongClocks(in *Injector) actions {
 	rng := in.World.Stream("first clock errors")
-	skew := func(s *cluster.Seat) { s.SetClockError(drawClockError(rng)) }
-	for _, s := range in.Seats {
+	skew := func(s *cluster.Replica) { s.SetClockError(drawClockError(rng)) }
+	for _, s := range in.Replicas {
 		skew(s)
 	}
-	in.On.Seated.Add(skew)
+	in.On.ReplicaAdded.Add(skew)
 	return persistent(in, injectClockStep)
 }
 

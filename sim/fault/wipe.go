@@ -4,11 +4,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
+	"github.com/detcd/detcd/sim/fault/damage"
 )
 
 // newWipes also schedules a wipe in the first seconds of some runs.
@@ -26,15 +26,15 @@ func newWipes(in *Injector) actions {
 func injectWipe(in *Injector, f *injection) bool {
 	powerLoss, wipeOnly, preferUnknown := f.boolean("power", 700), f.boolean("alone", 400), f.boolean("stranger", 500)
 	lag, leaderDowntime := f.timeBetween("lag", 200*time.Millisecond, 4*time.Second), f.timeBetween("away", time.Second, 15*time.Second)
-	seats := in.Voters()
-	if len(seats) < 3 {
+	replicas := in.Voters()
+	if len(replicas) < 3 {
 		return false
 	}
-	n, next := f.intn("who", len(seats)), f.intn("next", len(seats)-1)
+	n, next := f.intn("who", len(replicas)), f.intn("next", len(replicas)-1)
 	if preferUnknown || in.Setup.Asked > 0 {
-		n = firstWithoutRequests(in, seats, n)
+		n = firstWithoutRequests(in, replicas, n)
 	}
-	s, laggard := seats[n], seats[(n+1+next)%len(seats)]
+	s, laggard := replicas[n], replicas[(n+1+next)%len(replicas)]
 	if wipeOnly {
 		return in.Wipe(s, powerLoss)
 	}
@@ -65,9 +65,9 @@ func injectLearnerWipe(in *Injector, f *injection) bool {
 
 // firstWithoutRequests returns the index of the first member, cyclically from n, that has no
 // request in the log. It returns n if there is none.
-func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {
-	for i := range seats {
-		if j := (n + i) % len(seats); in.checks.Newest[uint64(seats[j].Peer.ID)] == 0 {
+func firstWithoutRequests(in *Injector, replicas []*cluster.Replica, n int) int {
+	for i := range replicas {
+		if j := (n + i) % len(replicas); in.checks.Newest[uint64(replicas[j].Peer.ID)] == 0 {
 			return j
 		}
 	}
@@ -75,7 +75,7 @@ func firstWithoutRequests(in *Injector, seats []*cluster.Seat, n int) int {
 }
 
 // Wipe empties a member's disks if the cluster must survive that, and reports whether it did.
-func (in *Injector) Wipe(s *cluster.Seat, powerLoss bool) bool {
+func (in *Injector) Wipe(s *cluster.Replica, powerLoss bool) bool {
 	allowed := DisksOf(s).mistake == nil && in.ledger.MayWipe(s)
 	if allowed {
 		in.Empty(s, powerLoss)
@@ -84,14 +84,14 @@ func (in *Injector) Wipe(s *cluster.Seat, powerLoss bool) bool {
 }
 
 // Empty restarts a member on empty disks, whether or not the cluster can survive that.
-func (in *Injector) Empty(s *cluster.Seat, powerLoss bool) {
+func (in *Injector) Empty(s *cluster.Replica, powerLoss bool) {
 	in.Story.Highlight("%s's disks are wiped", s.Name)
 	s.Crash(powerLoss)
 	in.recordWipe(s, s.Host.Wipe())
 	s.StartSoon()
 }
 
-func (in *Injector) recordWipe(s *cluster.Seat, restore func()) {
+func (in *Injector) recordWipe(s *cluster.Replica, restore func()) {
 	d := DisksOf(s)
 	*d = Disks{Known: in.ledger.RecordWipe(s, restore), operatorRNG: d.operatorRNG}
 	s.MayBeDamaged = false
@@ -102,12 +102,12 @@ func (in *Injector) recordWipe(s *cluster.Seat, restore func()) {
 
 // lacksWAL reports whether a fault has erased a member's disks, or only its WAL. If the WAL had no
 // entries yet, --repair-from-peers treats the two alike.
-func lacksWAL(s *cluster.Seat) bool {
+func lacksWAL(s *cluster.Replica) bool {
 	if damage.Wiped(s) {
 		return true
 	}
 	disk := s.Host.Disk("wal")
-	_, _, term, err := wal.Whose(disk)
+	_, _, term, err := wal.ReadIdentity(disk)
 	return damage.Corrupt(s) &&
 		(errors.Is(err, port.ErrNotExist) || err == nil && term == 0 && lacksRaftState(disk))
 }
@@ -124,10 +124,10 @@ func lacksRaftState(disk port.Disk) bool {
 }
 
 // isWiped reports whether an error is the refusal of a member that has lost its disks.
-func isWiped(s *cluster.Seat, err error, _ bool) bool {
-	refused := lacksWAL(s) && errors.Is(err, node.ErrBootstrapped)
+func isWiped(s *cluster.Replica, err error, _ bool) bool {
+	refused := lacksWAL(s) && errors.Is(err, membership.ErrBootstrapped)
 	if refused {
-		s.Cluster.Counts.Barred++
+		s.Cluster.Counts.WipedRefused++
 	}
 	return refused
 }

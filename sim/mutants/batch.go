@@ -39,15 +39,15 @@ type batch struct {
 type outcome struct {
 	passed []simRun
 	lines  []string // of the passed runs
-	// promise is the invariant that failed has violated, or "".
-	failed  simRun
-	promise string
-	cpu     time.Duration
+	// invariant is the invariant that failed has violated, or "".
+	failed    simRun
+	invariant string
+	cpu       time.Duration
 }
 
 // runReport is a part of a line that detcd-sim -batch prints.
 type runReport struct {
-	Result struct{ Failure *struct{ Promise string } }
+	Result struct{ Failure *struct{ Invariant string } }
 	Line   string
 }
 
@@ -67,7 +67,7 @@ func (b batch) runs() (all []simRun) {
 
 func (b batch) run(sim program) (outcome, error) {
 	first, err := b.runOnce(sim, runTimeout)
-	if err != nil || first.promise != "" || !b.twice {
+	if err != nil || first.invariant != "" || !b.twice {
 		return first, err
 	}
 	again, err := b.runOnce(sim, runTimeout)
@@ -75,7 +75,7 @@ func (b batch) run(sim program) (outcome, error) {
 	for i, line := range first.lines {
 		if i >= len(again.lines) || again.lines[i] != line {
 			first.failed = first.passed[i]
-			first.promise = "determinism"
+			first.invariant = "determinism"
 			first.passed = first.passed[:i]
 			break
 		}
@@ -99,11 +99,11 @@ func (b batch) runOnce(sim program, timeout time.Duration) (o outcome, err error
 	for _, run := range b.runs() {
 		var report runReport
 		if err := reports.Decode(&report); err != nil {
-			o.promise = crashed
+			o.invariant = crashed
 		} else if report.Result.Failure != nil {
-			o.promise = report.Result.Failure.Promise
+			o.invariant = report.Result.Failure.Invariant
 		}
-		if o.promise != "" {
+		if o.invariant != "" {
 			o.failed = run
 			break
 		}

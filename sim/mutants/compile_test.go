@@ -22,7 +22,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 var only = flag.String("only", "", "check only the mutants whose names match this `regexp`")
@@ -121,7 +121,7 @@ func TestMutants_ApplyAndCompile(t *testing.T) {
 func TestChecker_FindsTypeErrors(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	src, _ := loadChosen(t)
-	c := newChecker(t, src.root, overlay{"mark/mark.go": ""})
+	c := newChecker(t, src.root, overlay{"internal/mark/mark.go": ""})
 	for edit, want := range map[string]string{
 		"+ name += strconv.Itoa(1)": "",
 		"+ x := 1":                  "declared and not used: x",

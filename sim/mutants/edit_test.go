@@ -9,7 +9,7 @@ import (
 // testMutant parses edits under a two-line header.
 func testMutant(t *testing.T, edits string) mutant {
 	t.Helper()
-	m, err := parseMutant("A bug.\nPromise: none.\n" + edits)
+	m, err := parseMutant("A bug.\nInvariant: none.\n" + edits)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,12 +22,12 @@ type hunt struct {
 	report func(mutant, result, error)
 
 	mu      sync.Mutex
-	pending []*quarry
+	pending []*target
 	spent   time.Duration // CPU time
 }
 
-// quarry is a mutant that is not caught yet.
-type quarry struct {
+// target is a mutant that is not caught yet.
+type target struct {
 	mutant
 	// functions are those that it edits. Of two mutants in one function, only one takes effect.
 	functions []*declaration
@@ -45,7 +45,7 @@ type quarry struct {
 // run searches until each mutant is caught, or has had its seeds, or the CPU time is spent.
 func (h *hunt) run(mutants []mutant) {
 	for _, m := range mutants {
-		q := &quarry{mutant: m, crowd: h.together, passed: map[string]uint64{}}
+		q := &target{mutant: m, crowd: h.together, passed: map[string]uint64{}}
 		if m.twice || m.from > 1 {
 			q.crowd = 1
 		}
@@ -71,13 +71,13 @@ func (h *hunt) run(mutants []mutant) {
 
 // take returns the next group, and a seed that none of it has had. It prefers the mutants with the
 // fewest seeds.
-func (h *hunt) take() (group []*quarry, seed uint64) {
+func (h *hunt) take() (group []*target, seed uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.cpu > 0 && h.spent >= h.cpu {
 		return nil, 0
 	}
-	slices.SortStableFunc(h.pending, func(a, b *quarry) int { return cmp.Compare(a.seeds, b.seeds) })
+	slices.SortStableFunc(h.pending, func(a, b *target) int { return cmp.Compare(a.seeds, b.seeds) })
 	// Each worker needs a share of the mutants.
 	limit := (len(h.pending) + max(1, h.procs) - 1) / max(1, h.procs)
 	var edited []*declaration
@@ -102,11 +102,11 @@ func (h *hunt) take() (group []*quarry, seed uint64) {
 }
 
 // try runs a seed with a group, and reports the mutants that it catches.
-func (h *hunt) try(group []*quarry, seed uint64) {
+func (h *hunt) try(group []*target, seed uint64) {
 	b := batch{simRun: simRun{seed, h.kind}, seeds: 1, twice: group[0].twice}
 	together, err := h.runWith(group, b)
-	explained := together.promise == ""
-	var finished, suspects []*quarry
+	explained := together.invariant == ""
+	var finished, suspects []*target
 	if !explained && err == nil {
 		suspects = h.bisect(group, together.failed)
 	}
@@ -115,15 +115,15 @@ func (h *hunt) try(group []*quarry, seed uint64) {
 			q.passed[run.kind]++
 		}
 		alone, err := together, err
-		if len(group) > 1 && together.promise != "" && err == nil {
+		if len(group) > 1 && together.invariant != "" && err == nil {
 			if !slices.Contains(suspects, q) {
 				q.passed[together.failed.kind]++
 				continue
 			}
-			alone, err = h.runWith([]*quarry{q}, batch{simRun: together.failed, seeds: 1})
+			alone, err = h.runWith([]*target{q}, batch{simRun: together.failed, seeds: 1})
 			q.passed[together.failed.kind] += uint64(len(alone.passed))
 		}
-		if err == nil && alone.promise == "" {
+		if err == nil && alone.invariant == "" {
 			continue
 		}
 		explained = true
@@ -141,7 +141,7 @@ func (h *hunt) try(group []*quarry, seed uint64) {
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.pending = slices.DeleteFunc(h.pending, func(q *quarry) bool {
+	h.pending = slices.DeleteFunc(h.pending, func(q *target) bool {
 		return slices.Contains(finished, q)
 	})
 	for _, q := range group {
@@ -153,13 +153,13 @@ func (h *hunt) try(group []*quarry, seed uint64) {
 }
 
 // bisect returns the mutants of a failing group that are worth a run of their own.
-func (h *hunt) bisect(group []*quarry, run simRun) (suspects []*quarry) {
+func (h *hunt) bisect(group []*target, run simRun) (suspects []*target) {
 	if len(group) <= 3 {
 		return group
 	}
 	for half := range slices.Chunk(group, (len(group)+1)/2) {
 		o, err := h.runWith(half, batch{simRun: run, seeds: 1})
-		if err != nil || o.promise != "" {
+		if err != nil || o.invariant != "" {
 			suspects = append(suspects, h.bisect(half, run)...)
 		}
 	}
@@ -167,7 +167,7 @@ func (h *hunt) bisect(group []*quarry, run simRun) (suspects []*quarry) {
 }
 
 // runWith runs a batch with some mutants active, and charges them for it.
-func (h *hunt) runWith(group []*quarry, b batch) (outcome, error) {
+func (h *hunt) runWith(group []*target, b batch) (outcome, error) {
 	sim, err := h.simulatorWith(group...)
 	if err != nil {
 		return outcome{}, err
@@ -182,7 +182,7 @@ func (h *hunt) runWith(group []*quarry, b batch) (outcome, error) {
 	return o, err
 }
 
-func (h *hunt) simulatorWith(group ...*quarry) (program, error) {
+func (h *hunt) simulatorWith(group ...*target) (program, error) {
 	var numbers []string
 	for _, q := range group {
 		numbers = append(numbers, q.number())
@@ -193,18 +193,18 @@ func (h *hunt) simulatorWith(group ...*quarry) (program, error) {
 var errBaseline = errors.New("fails without any mutant")
 
 // confirm checks that a failed run passes without the mutant, and describes the catch.
-func (h *hunt) confirm(q *quarry, caught outcome) (result, error) {
+func (h *hunt) confirm(q *target, caught outcome) (result, error) {
 	run := caught.failed
 	without, err := batch{simRun: run, seeds: 1, twice: q.twice}.run(h.baseline)
 	if err != nil {
 		return result{}, err
 	}
-	if without.promise != "" {
+	if without.invariant != "" {
 		h.baselineFailed.Store(true)
 		return result{}, fmt.Errorf("-seed=%d -kind=%s %w: %s", run.seed, run.kind, errBaseline,
-			without.promise)
+			without.invariant)
 	}
-	res := result{Caught: true, By: caught.promise, Seeds: q.seeds, Seed: run.seed, CPU: q.cpu,
+	res := result{Caught: true, By: caught.invariant, Seeds: q.seeds, Seed: run.seed, CPU: q.cpu,
 		Kind: run.kind, Kills: 1, Runs: q.passed[run.kind] + 1}
 	sim, err := h.simulatorWith(q)
 	if err != nil || q.twice {
@@ -219,8 +219,8 @@ func (h *hunt) confirm(q *quarry, caught outcome) (result, error) {
 	if h.alone > 0 && err == nil {
 		var other outcome
 		other, err = batch{simRun: run, seeds: h.alone, without: res.By}.run(sim)
-		res.Alone = other.promise == ""
-		res.Also = other.promise
+		res.Alone = other.invariant == ""
+		res.Also = other.invariant
 	}
 	return res, err
 }
@@ -240,7 +240,7 @@ func (h *hunt) sampleRate(sim program, seed uint64, res *result) error {
 			return err
 		}
 		runs := uint64(len(o.passed))
-		if o.promise != "" {
+		if o.invariant != "" {
 			runs++
 			res.Kills++
 		}

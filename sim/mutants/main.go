@@ -49,7 +49,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.only, "only", "", "select mutants whose file names match this `regexp`")
 	flag.StringVar(&o.packages, "package", "",
-		"select mutants that change these `packages`, such as ./node/wal,./statemachine/...")
+		"select mutants that change these `packages`, such as ./node/storage/wal,./statemachine/...")
 	flag.BoolVar(&o.untried, "untried", false, "select mutants that have no result in score.txt")
 	flag.StringVar(&o.shard, "shard", "", "run share `K/N` of the selected mutants; K starts at 1")
 	flag.Uint64Var(&o.seeds, "seeds", 400, "`number` of seeds to try for each mutant")

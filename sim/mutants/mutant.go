@@ -22,12 +22,12 @@ type mutant struct {
 	subject string // the first line of the description
 	edits   []edit
 
-	promise string       // "Promise:", the violated invariant
-	needs   string       // "Needs:", why the failure does not shrink further
-	from    uint64       // "From:", the first seed
-	twice   bool         // "Check: determinism"
-	plan    string       // "Plan:", a file to run instead of seeds
-	test    *testCommand // "Test:", a test to run instead of seeds
+	invariant string       // "Invariant:", the violated invariant
+	needs     string       // "Needs:", why the failure does not shrink further
+	from      uint64       // "From:", the first seed
+	twice     bool         // "Check: determinism"
+	plan      string       // "Plan:", a file to run instead of seeds
+	test      *testCommand // "Test:", a test to run instead of seeds
 }
 
 // number returns the prefix of the name, which identifies the mutant in the score file.
@@ -78,8 +78,8 @@ func parseMutant(text string) (mutant, error) {
 			return m, err
 		}
 	}
-	if m.subject == "" || m.promise == "" {
-		return m, errors.New(`the header needs a description and a "Promise:" line`)
+	if m.subject == "" || m.invariant == "" {
+		return m, errors.New(`the header needs a description and an "Invariant:" line`)
 	}
 	var err error
 	m.edits, err = parseEdits(text[end:], 1+strings.Count(header, "\n"))
@@ -89,8 +89,8 @@ func parseMutant(text string) (mutant, error) {
 func (m *mutant) parseHeaderLine(line string) error {
 	key, value, _ := strings.Cut(line, ": ")
 	switch key {
-	case "Promise":
-		m.promise = value
+	case "Invariant":
+		m.invariant = value
 	case "From":
 		from, err := strconv.ParseUint(value, 10, 64)
 		if err != nil {

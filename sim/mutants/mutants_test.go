@@ -10,7 +10,7 @@ import (
 
 func TestParseMutant_ReadsTheHeader(t *testing.T) {
 	m, err := parseMutant(`etcd issue 6558: leases expire in map order.
-Promise: replica equality.
+Invariant: replica equality.
 From: 203
 Test: -tags x ./node -run TestX -schedules=5
 
@@ -22,7 +22,7 @@ Test: -tags x ./node -run TestX -schedules=5
 	}
 	test := &testCommand{"./node", "x", "TestX", "10m", []string{"-schedules=5"}}
 	if m.subject != "etcd issue 6558: leases expire in map order." ||
-		m.promise != "replica equality." || m.from != 203 || !reflect.DeepEqual(m.test, test) {
+		m.invariant != "replica equality." || m.from != 203 || !reflect.DeepEqual(m.test, test) {
 		t.Errorf("got %+v with the test %+v", m, m.test)
 	}
 }
@@ -31,12 +31,12 @@ func TestParseMutant_RejectsMalformedHeaders(t *testing.T) {
 	const edit = "\n@@ f\n+ return\n"
 	for _, text := range []string{
 		"A bug." + edit,
-		"Promise: x" + edit,
-		"A bug.\nPromise: x\n",
-		"A bug.\nPromise: x\nFrom: y" + edit,
-		"A bug.\nPromise: x\nCheck: speed" + edit,
-		"A bug.\nPromise: x\nTest: ./node" + edit,
-		"A bug.\nPromise: x\nTest: ./node -run" + edit,
+		"Invariant: x" + edit,
+		"A bug.\nInvariant: x\n",
+		"A bug.\nInvariant: x\nFrom: y" + edit,
+		"A bug.\nInvariant: x\nCheck: speed" + edit,
+		"A bug.\nInvariant: x\nTest: ./node" + edit,
+		"A bug.\nInvariant: x\nTest: ./node -run" + edit,
 	} {
 		if m, err := parseMutant(text); err == nil {
 			t.Errorf("%q is accepted as %+v", text, m)

@@ -115,8 +115,8 @@ func (r *runner) check(m mutant, mutated, baseline subject) (res result, err err
 	return runPlan(m.plan, mutatedSim, baselineSim)
 }
 
-// violatedPromise matches the simulator's report of a failed plan.
-var violatedPromise = regexp.MustCompile(`(?m)^the plan violated the invariant: (.*)$`)
+// violatedInvariant matches the simulator's report of a failed plan.
+var violatedInvariant = regexp.MustCompile(`(?m)^the plan violated the invariant: (.*)$`)
 
 func runPlan(plan string, mutated, baseline program) (result, error) {
 	if out, err := baseline.command("-plan=" + plan).CombinedOutput(); err != nil {
@@ -126,7 +126,7 @@ func runPlan(plan string, mutated, baseline program) (result, error) {
 	if err == nil {
 		return result{}, nil
 	}
-	found := violatedPromise.FindSubmatch(out)
+	found := violatedInvariant.FindSubmatch(out)
 	if found == nil {
 		return result{}, fmt.Errorf("%s: %w\n%s", plan, err, out)
 	}

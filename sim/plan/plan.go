@@ -21,8 +21,8 @@ import (
 	"github.com/detcd/detcd/sim/workload"
 )
 
-// Promise is the invariant that an invalid plan violates.
-const Promise = "a plan can be followed"
+// Invariant is the invariant that an invalid plan violates.
+const Invariant = "a plan can be followed"
 
 // Plan lists the events of a run, which a seed otherwise decides. Its text is for people to read
 // and edit:
@@ -40,7 +40,7 @@ const Promise = "a plan can be followed"
 //	3s client who=w0 at=m1 watch=0 WatchCreateRequest key:"a/01"
 //	4s client who=w0 watch=0 WatchCancelRequest
 //
-// The playground's plans have only lines typed at a terminal (see package stage):
+// The playground's plans have only lines typed at a terminal (see package playground):
 //
 //	5s type you detcdctl put greeting hello
 //
@@ -49,7 +49,7 @@ const Promise = "a plan can be followed"
 // choice.
 //
 // The world's random draws, such as message latency, derive from location, time and the field
-// Chance. So they stay the same when a line is removed.
+// Salt. So they stay the same when a line is removed.
 type Plan struct {
 	Title  string   // an optional comment for the first line
 	Path   string   // of its file, if any

@@ -8,14 +8,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-const promiseBackground = "background work resumes after the faults"
+const invariantBackground = "background work resumes after the faults"
 
 // frequent is the longest interval of a periodic task that a run waits for.
 const frequent = 5 * time.Second
@@ -27,14 +27,14 @@ func BackgroundWork(r *Run) {
 		return
 	}
 	c, config := r.Clients.Add(), &r.Setup.Node
-	c.At = shuffled(r.Voters(), c.Chance)[0]
+	c.At = shuffled(r.Voters(), c.Rand)[0]
 	first, hashRequests := r.Checks.Next, 0
 	r.On.Sent.Add(func(m cluster.Message) {
-		if node.MessageKind(m.Payload) == "hash" {
+		if wire.MessageKind(m.Payload) == "hash" {
 			hashRequests++
 		}
 	})
-	scrubLane, scrubs := slices.Index(cluster.Lanes, "ScrubLane"), map[*cluster.Seat]uint64{}
+	scrubLane, scrubs := slices.Index(cluster.Lanes, "ScrubLane"), map[*cluster.Replica]uint64{}
 	for _, s := range r.Present() {
 		scrubs[s] = s.Host.JobsDone(scrubLane)
 	}
@@ -51,7 +51,7 @@ func BackgroundWork(r *Run) {
 		return p.Member.CompactedTo() >= revision
 	})
 	awaitEach(r, "its garbage collection", func(p *cluster.Process) bool {
-		return r.Checks.TakesTooMuch(p.Seat) == ""
+		return r.Checks.ExcessSpace(p.Replica) == ""
 	})
 	awaitEach(r, "a lease's expiry", func(p *cluster.Process) bool {
 		v := p.Member.AcquireView()
@@ -61,7 +61,7 @@ func BackgroundWork(r *Run) {
 	})
 	awaitEach(r, "a scrub", func(p *cluster.Process) bool {
 		return config.ScrubInterval == 0 || config.ScrubInterval > frequent ||
-			p.Seat.Host.JobsDone(scrubLane) != scrubs[p.Seat]
+			p.Replica.Host.JobsDone(scrubLane) != scrubs[p.Replica]
 	})
 	awaitEach(r, "a hash check", func(p *cluster.Process) bool {
 		return config.CompareInterval > frequent || len(r.Voters()) == 1 || hashRequests > 0 ||
@@ -96,13 +96,13 @@ func writeUntilSnapshotIsDue(r *Run, c *client.Client) {
 	})
 	for _, s := range r.Present() {
 		if p := s.Process; p != nil && !few {
-			s.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.Tidy)
+			s.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.ReleaseSpace)
 		}
 	}
 }
 
 // awaitSnapshots waits until each member has a snapshot of the entry first. The count of entries
-// promises one only while snapshots are small, so a member with a larger one is defragmented.
+// guarantees one only while snapshots are small, so a member with a larger one is defragmented.
 func awaitSnapshots(r *Run, first uint64) {
 	config := &r.Setup.Node
 	small := min(int64(cmp.Or(config.Limits.SmallSnapshotBytes, 256<<10)),
@@ -115,9 +115,9 @@ func awaitSnapshots(r *Run, first uint64) {
 		}
 		counted := config.SnapshotEntries > 0 && config.SnapshotEntries <= maxCountedEntries
 		if counted && !defragmented[p] && status.Applied >= first &&
-			p.Member.Books().SnapshotBytes > small {
+			p.Member.FileAccounting().SnapshotBytes > small {
 			defragmented[p] = true
-			p.Seat.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.Tidy)
+			p.Replica.Host.Do(r.Setup.Ticks(3), world.Request, p.Member.ReleaseSpace)
 		}
 		return false
 	})
@@ -142,7 +142,7 @@ func awaitEach(r *Run, work string, done func(*cluster.Process) bool) {
 	for _, s := range r.Present() {
 		for r.Failure == nil && (s.Process == nil || !done(s.Process)) {
 			if r.World.Now() > deadline {
-				r.Failf(promiseBackground, "after %v, %s still waits for %s", idleTimeout, s.Name, work)
+				r.Failf(invariantBackground, "after %v, %s still waits for %s", idleTimeout, s.Name, work)
 			}
 			r.sleep(r.Setup.Ticks(2))
 		}

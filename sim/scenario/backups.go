@@ -11,19 +11,20 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/effect"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // uploadTimeout is how soon after its faults end a bucket must be up to date. Slow uploads must
@@ -31,11 +32,11 @@ import (
 const uploadTimeout = 2 * time.Minute
 
 // backupState returns the leader's backup state, or the zero value without a leader.
-func backupState(r *Run) (s statemachine.Shipping) {
+func backupState(r *Run) (s statemachine.BackupProgress) {
 	if l := r.Leader(); l != nil {
 		v := l.Process.Member.AcquireView()
 		defer v.Release()
-		s = v.Shipping()
+		s = v.BackupProgress()
 	}
 	return s
 }
@@ -50,7 +51,7 @@ func hasBackups(r *Run) bool {
 func awaitUpload(r *Run) bool {
 	written := backupState(r).Written
 	for end := r.World.Now() + uploadTimeout; r.Failure == nil; {
-		if s := backupState(r); s.Shipped > 0 && s.Shipped >= written {
+		if s := backupState(r); s.Uploaded > 0 && s.Uploaded >= written {
 			return true
 		} else if r.World.Now() > end {
 			r.Failf("backups go on", "after %v without faults, the backup state is %+v", uploadTimeout, s)
@@ -60,9 +61,9 @@ func awaitUpload(r *Run) bool {
 	return false
 }
 
-// Ships checks continuous backup on a healthy cluster: a write is in the bucket within the
+// BackupUploads checks continuous backup on a healthy cluster: a write is in the bucket within the
 // interval, the reported backlog is correct, and an idle cluster uploads nothing.
-func Ships(r *Run) {
+func BackupUploads(r *Run) {
 	if !r.begin(hasBackups(r)) || !awaitStableLeader(r) || !awaitUpload(r) {
 		return
 	}
@@ -73,8 +74,8 @@ func Ships(r *Run) {
 	putAuditKey(r)
 
 	// A scan of the bucket may come first, and the leader's clock may be slow.
-	interval, before := r.Setup.ShipInterval(), backupState(r)
-	timeout := interval + interval/20 + r.Setup.Ticks(4) + 4*world.BucketTakes
+	interval, before := r.Setup.UploadInterval(), backupState(r)
+	timeout := interval + interval/20 + r.Setup.Ticks(4) + 4*world.MaxBucketLatency
 	r.sleep(timeout)
 	if r.skipIf(r.Counts.Leaders != leaders || before.History == "", verdict.LeaderChange) {
 		return
@@ -86,10 +87,10 @@ func Ships(r *Run) {
 		return
 	}
 	r.sleep(3*interval + time.Second) // a full backup and an etcd snapshot may be due
-	before, uploads := backupState(r), r.Counts.Shipped
+	before, uploads := backupState(r), r.Counts.Uploaded
 	r.sleep(3*interval + time.Second)
 	if backupState(r).Written == before.Written && !before.Behind() && r.Counts.Leaders == leaders {
-		checkIdleUploads(r, r.Counts.Shipped-uploads)
+		checkIdleUploads(r, r.Counts.Uploaded-uploads)
 	}
 }
 
@@ -106,7 +107,7 @@ func checkIdleUploads(r *Run, uploaded uint64) {
 	if uploaded > 4 {
 		r.Failf("an idle cluster uploads nothing", "it has uploaded %d objects", uploaded)
 	}
-	if l := r.Leader(); l != nil && l.Process.Member.Status().Backup.Unshipped > 0 {
+	if l := r.Leader(); l != nil && l.Process.Member.Status().Backup.PendingAge > 0 {
 		r.Failf("backups go on", "everything is uploaded, but %s reports %+v", l, l.Process.Member.Status().Backup)
 	}
 }
@@ -114,27 +115,27 @@ func checkIdleUploads(r *Run, uploaded uint64) {
 // restoreSamples is the number of points of each kind that are restored per restorable interval.
 const restoreSamples = 2
 
-// ShippedLeads checks point-in-time recovery from the bucket, and verifies all its objects.
-func ShippedLeads(r *Run) {
+// RestoreFromBucket checks point-in-time recovery from the bucket, and verifies all its objects.
+func RestoreFromBucket(r *Run) {
 	if !r.begin(r.Bucket != nil) {
 		return
 	}
 	rng := r.World.Stream("restoring")
 	all, _ := archive.List(r.Bucket) // the bucket is healthy
 	for _, catalog := range all {
-		from := &offline.Shipped{Bucket: r.Bucket, Catalog: catalog}
+		from := &offline.BucketReader{Bucket: r.Bucket, Catalog: catalog}
 		checkGaps(r, catalog)
-		for _, s := range catalog.Spans() {
-			checkRestoreAt(r, from, offline.Moment{Index: s.To.Index})
+		for _, s := range catalog.Intervals() {
+			checkRestoreAt(r, from, offline.RecoveryTarget{Index: s.To.Index})
 			for range restoreSamples {
 				index := rng.Between(int64(s.From.Index), int64(s.To.Index))
-				checkRestoreAt(r, from, offline.Moment{Index: uint64(index)})
-				checkRestoreAt(r, from, offline.Moment{Revision: rng.Between(s.From.Revision, s.To.Revision)})
+				checkRestoreAt(r, from, offline.RecoveryTarget{Index: uint64(index)})
+				checkRestoreAt(r, from, offline.RecoveryTarget{Revision: rng.Between(s.From.Revision, s.To.Revision)})
 				if r.WrongClocks && s.From.UnixMs > s.To.UnixMs {
 					continue // the interval has no restorable time
 				}
 				ms := rng.Between(s.From.UnixMs, s.To.UnixMs)
-				checkRestoreAt(r, from, offline.Moment{Time: time.UnixMilli(ms)})
+				checkRestoreAt(r, from, offline.RecoveryTarget{Time: time.UnixMilli(ms)})
 			}
 		}
 		found, err := from.Verify(offlineMeans(r))
@@ -147,9 +148,9 @@ func ShippedLeads(r *Run) {
 // checkGaps requires a cause for each gap between restorable intervals. An interval that only
 // orphaned full backups begin is ignored: one may arrive after its neighbours were pruned.
 func checkGaps(r *Run, catalog *archive.Catalog) {
-	spans := slices.DeleteFunc(catalog.Spans(), func(s archive.Span) bool {
+	spans := slices.DeleteFunc(catalog.Intervals(), func(s archive.RestorableInterval) bool {
 		acknowledged := func(o archive.Object) bool { return !r.Checks.Orphaned(o) }
-		return !slices.ContainsFunc(s.Bases, acknowledged)
+		return !slices.ContainsFunc(s.FullBackups, acknowledged)
 	})
 	for i := 1; i < len(spans); i++ {
 		from, to := spans[i-1].To.Index, spans[i].From.Index
@@ -158,14 +159,14 @@ func checkGaps(r *Run, catalog *archive.Catalog) {
 				from = o.First - 1 // its uploader still needed these entries
 			}
 		}
-		if r.Checks.Noted(catalog.History, from) && !mayLoseLog(r, catalog.History, from, to) {
+		if r.Checks.BackedUp(catalog.History, from) && !mayLoseLog(r, catalog.History, from, to) {
 			r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 		}
 	}
 }
 
-func offlineMeans(r *Run) offline.Means {
-	return offline.Means{Limits: r.Setup.Node.Limits,
+func offlineMeans(r *Run) offline.Resources {
+	return offline.Resources{Limits: r.Setup.Node.Limits,
 		BeginBulk: func(f *values.Files) { f.BeginBulk(1, func(_ int, work func(int)) { work(0) }) },
 		Scratch:   func() (port.File, error) { return world.NewDisk().Create("scratch", 0) }}
 }
@@ -180,8 +181,8 @@ func suggestsEntries(err error) bool {
 }
 
 // checkRestoreAt restores a point from the bucket, and compares it with the cluster's state.
-func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
-	machine, _, err := from.StateAt(at, statemachine.Outside{})
+func checkRestoreAt(r *Run, from *offline.BucketReader, at offline.RecoveryTarget) {
+	machine, _, err := from.StateAt(at, store.External{})
 	inexact := verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
 		verdict.WrongClock)
 	if err != nil && inexact && suggestsEntries(err) {
@@ -201,7 +202,7 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 	case at.Index != 0 && index != at.Index:
 		reason = "that is not the requested entry"
 	case at.Revision != 0:
-		reason = (&successor{truth: r.Checks.Truth(), minRevision: at.Revision}).diff(machine.Publish())
+		reason = (&successor{committedLog: r.Checks.CommittedLog(), minRevision: at.Revision}).diff(machine.Publish())
 		if machine.Revision() > at.Revision {
 			reason = fmt.Sprintf("has revision %d", machine.Revision())
 		}
@@ -224,7 +225,7 @@ func checkRestoreAt(r *Run, from *offline.Shipped, at offline.Moment) {
 // lastUploadedAt returns the index of the first object dated t or later. A deposed leader may not
 // have had all entries of that time.
 func lastUploadedAt(c *archive.Catalog, t time.Time) uint64 {
-	all := slices.Concat(c.Bases, c.Logs)
+	all := slices.Concat(c.FullBackups, c.Logs)
 	slices.SortFunc(all, func(a, b archive.Object) int { return cmp.Compare(a.Index, b.Index) })
 	return all[slices.IndexFunc(all, func(o archive.Object) bool { return !o.Time().Before(t) })].Index
 }
@@ -242,14 +243,14 @@ func (sc *successor) restoreFromBucket(r *Run) {
 	all, _ := archive.List(r.Bucket) // the bucket is healthy
 	history := backupState(r).History
 	own := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == history })
-	from := &offline.Shipped{Bucket: r.Bucket, Catalog: all[own]}
+	from := &offline.BucketReader{Bucket: r.Bucket, Catalog: all[own]}
 	sc.newRun(r, 1+2*sc.rng.Intn(2))
 	sc.Bucket.Take(r.Bucket)
 	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))
-	for _, s := range sc.Seats {
+	for _, s := range sc.Replicas {
 		opts := restorationOf(s, nil, sc.Setup.Node.Bootstrap, uint64(sc.bump))
-		opts.State = func(b offline.Beginning) (*statemachine.Machine, error) {
-			machine, _, err := from.Begin(offline.Moment{}, b)
+		opts.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
+			machine, _, err := from.Begin(offline.RecoveryTarget{}, b)
 			return machine, err
 		}
 		if err := fault.Offline(s, func() error { return restoreInto(s, opts) }); err != nil {
@@ -261,7 +262,7 @@ func (sc *successor) restoreFromBucket(r *Run) {
 // mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
 // upload them. That needs a cause at a member that has led since the first of them.
 func mayLoseLog(r *Run, series string, from, to uint64) bool {
-	noted := r.Checks.LastNoted(series, from)
+	noted := r.Checks.LastBackedUp(series, from)
 	if r.Checks.CommittedTerm(noted) != r.Checks.CommittedTerm(to) {
 		from = noted // where a new leader resumes
 	}
@@ -273,7 +274,7 @@ func mayLoseLog(r *Run, series string, from, to uint64) bool {
 	}
 	since := time.Duration(r.Checks.First[from-1].Time)
 	faults := r.Effects.ActiveWithin(since, r.World.Now())
-	lacksLog := func(s *cluster.Seat) bool {
+	lacksLog := func(s *cluster.Replica) bool {
 		wasFull := slices.ContainsFunc(faults, func(e effect.Span) bool {
 			return e.Kind == effect.FullDisk && e.Host == s.Host
 		})
@@ -281,15 +282,15 @@ func mayLoseLog(r *Run, series string, from, to uint64) bool {
 			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
 	}
 	return verdict.BackupGap.If(&r.Counts,
-		int64(size) > r.Setup.Node.RetainBytes || slices.ContainsFunc(r.Seats, lacksLog))
+		int64(size) > r.Setup.Node.RetainBytes || slices.ContainsFunc(r.Replicas, lacksLog))
 }
 
 // ledUntil is when a member last ended a turn as leader.
 type ledUntil time.Duration
 
 func recordLeading(p *cluster.Process) bool {
-	if p.Role == node.Leader {
-		*cluster.Local[ledUntil](p.Seat) = ledUntil(p.Seat.Cluster.World.Now())
+	if p.Role == core.Leader {
+		*cluster.Local[ledUntil](p.Replica) = ledUntil(p.Replica.Cluster.World.Now())
 	}
 	return false
 }

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/sim/check/liveness"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/liveness"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -78,7 +78,7 @@ func damageBytes(intact []byte, rng *prng.Source) (damaged []byte, offset int) {
 // InvalidRequests sends administrative requests that etcd refuses too. Each must get its status
 // code, and leave the members as they are.
 func (r *Run) InvalidRequests() {
-	if !r.begin(!r.Setup.Users && !r.Setup.HasQuota() && r.Setup.Limits.LargeAnswer == 0) ||
+	if !r.begin(!r.Setup.Users && !r.Setup.HasQuota() && r.Setup.Limits.LargeResponseBytes == 0) ||
 		!awaitStableLeader(r) {
 		return
 	}
@@ -113,7 +113,7 @@ type invalidRequest struct {
 	code    codes.Code
 }
 
-func invalidRequests(at *cluster.Seat) []invalidRequest {
+func invalidRequests(at *cluster.Replica) []invalidRequest {
 	add := func(urls ...string) proto.Message { return &pb.MemberAddRequest{PeerURLs: urls} }
 	return []invalidRequest{
 		{add(), codes.InvalidArgument},

@@ -3,8 +3,8 @@ package scenario
 import (
 	"time"
 
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 const invariantCleanStop = "a clean stop backs up all acknowledged writes"
@@ -27,7 +27,7 @@ func StopsCleanly(r *Run) {
 	rng := r.World.Stream("clean stop")
 	// The longest pause lets a leader without followers step down.
 	pause := r.Setup.Ticks([]int{0, 3, 3 * r.Setup.Node.ElectionTicks}[rng.Intn(3)])
-	var stopped []*cluster.Seat
+	var stopped []*cluster.Replica
 	requested := 0
 	for _, s := range shuffled(r.Present(), rng) {
 		if s.Process != nil {

@@ -12,13 +12,16 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 const (
@@ -32,7 +35,7 @@ type bucketDamage struct {
 	rng    *prng.Source
 	series string
 	// cloneStates are the states that only the clone had.
-	cloneStates []node.StateMark
+	cloneStates []core.IndexedHash
 }
 
 // DamagesBucket lets a clone write to the cluster's backup series, and loses or truncates objects.
@@ -44,7 +47,7 @@ func DamagesBucket(r *Run) {
 	}
 	leaders := r.Counts.Leaders
 	d := &bucketDamage{Run: r, rng: r.World.Stream("bucket damage")}
-	var uploads []statemachine.Shipping
+	var uploads []statemachine.BackupProgress
 	for range 3 {
 		putAuditKey(r)
 		if err := d.drill(uploadTimeout); err != nil {
@@ -64,9 +67,9 @@ func DamagesBucket(r *Run) {
 	if !cloned || d.rng.Permille(500) {
 		d.damageObject()
 	}
-	d.checkRestores(uploads[0].Shipped)
+	d.checkRestores(uploads[0].Uploaded)
 	deadline := r.World.Now() + uploadTimeout
-	wait := 2*r.Setup.ShipInterval() + r.Setup.Ticks(4) // for a write such as a lease checkpoint
+	wait := 2*r.Setup.UploadInterval() + r.Setup.Ticks(4) // for a write such as a lease checkpoint
 	for err := d.drill(0); err != nil && r.Failure == nil; err = d.drill(wait) {
 		// To a later leader, the clone's objects may look like those of its predecessor.
 		if r.skipIf(cloned && r.Counts.Leaders != leaders, verdict.LeaderChange) {
@@ -87,16 +90,16 @@ func (d *bucketDamage) set(o archive.Object, content []byte) {
 	d.Bucket.Changed = changed
 }
 
-func (d *bucketDamage) list(series string, from uint64) *offline.Shipped {
+func (d *bucketDamage) list(series string, from uint64) *offline.BucketReader {
 	catalog, _ := archive.ListFrom(d.Bucket, series, from) // the bucket is available
-	return &offline.Shipped{Bucket: d.Bucket, Catalog: catalog}
+	return &offline.BucketReader{Bucket: d.Bucket, Catalog: catalog}
 }
 
 // clone uploads the segments of a cluster that was copied after uploads[0]. They often end where
 // the original's do, so that only their links tell them apart.
-func (d *bucketDamage) clone(uploads []statemachine.Shipping) {
-	start := offline.Moment{Index: uploads[0].Shipped}
-	m, _, err := d.list(d.series, 0).StateAt(start, statemachine.Outside{})
+func (d *bucketDamage) clone(uploads []statemachine.BackupProgress) {
+	start := offline.RecoveryTarget{Index: uploads[0].Uploaded}
+	m, _, err := d.list(d.series, 0).StateAt(start, store.External{})
 	if err != nil {
 		return // it has been pruned
 	}
@@ -106,7 +109,7 @@ func (d *bucketDamage) clone(uploads []statemachine.Shipping) {
 		index, _ := m.Applied()
 		end := index + 1 + uint64(d.rng.Intn(4))
 		if n+1 < len(uploads) && d.rng.Permille(700) {
-			end = max(index+1, uploads[n+1].Shipped)
+			end = max(index+1, uploads[n+1].Uploaded)
 		}
 		prev = d.uploadAsClone(m, prev, end)
 	}
@@ -117,16 +120,16 @@ func (d *bucketDamage) uploadAsClone(m *statemachine.Machine, prev, end uint64) 
 	applied, term := m.Applied()
 	var entries []*raftpb.Entry
 	for index := applied + 1; index <= end; index++ {
-		origin := statemachine.Origin{Proposer: m.Members()[0].ID, Incarnation: math.MaxUint64,
+		origin := logentry.Origin{Proposer: m.Members()[0].ID, Incarnation: math.MaxUint64,
 			Sequence: uint64(len(d.cloneStates) + 1)}
-		e := statemachine.NewBatch(origin, clonePut(m))
+		e := logentry.NewBatch(origin, clonePut(m))
 		entries = append(entries,
 			&raftpb.Entry{Index: new(index), Term: &term, Data: e.Encode(m.Format())})
 		m.Apply(index, term, e, false)
-		d.cloneStates = append(d.cloneStates, node.StateMark{Index: index, Hash: m.StateHash()})
+		d.cloneStates = append(d.cloneStates, core.IndexedHash{Index: index, Hash: m.StateHash()})
 	}
 	// The date decides the order in a listing.
-	date := d.LatestDate().Add(-d.rng.Duration(0, 6*d.Setup.ShipInterval()))
+	date := d.LatestDate().Add(-d.rng.Duration(0, 6*d.Setup.UploadInterval()))
 	o := archive.Object{History: d.series, Kind: archive.Log, First: applied + 1, Prev: prev,
 		Point: archive.Point{Index: end, Revision: m.Revision(), UnixMs: date.UnixMilli()}}
 	o.ID = archive.LinkID(prev, o.Point, m.StateHash())
@@ -149,7 +152,7 @@ func clonePut(m *statemachine.Machine) (batch []*pb.InternalRaftRequest) {
 	}
 	batch = append(batch, &pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("clone")}})
 	for _, r := range batch {
-		statemachine.Itself.Sign(r)
+		statemachine.MemberCaller.Sign(r)
 	}
 	return batch
 }
@@ -157,7 +160,7 @@ func clonePut(m *statemachine.Machine) (batch []*pb.InternalRaftRequest) {
 // damageObject loses or truncates the newest full backup, or a recent segment.
 func (d *bucketDamage) damageObject() {
 	c := d.list(d.series, 0).Catalog
-	recent := slices.Concat(c.Bases[len(c.Bases)-1:], c.Logs[max(0, len(c.Logs)-3):])
+	recent := slices.Concat(c.FullBackups[len(c.FullBackups)-1:], c.Logs[max(0, len(c.Logs)-3):])
 	o := recent[d.rng.Intn(len(recent))]
 	if d.rng.Permille(500) {
 		d.Story.Highlight("the bucket loses %s", o.Name())
@@ -177,12 +180,12 @@ func (d *bucketDamage) checkRestores(first uint64) {
 	for _, index := range []uint64{0, last - 1, first + uint64(d.rng.Intn(int(last-first+1)))} {
 		for branches := []offline.ForkBranch{{}}; len(branches) > 0; branches = branches[1:] {
 			from.Branch = branches[0].Name
-			m, point, err := from.StateAt(offline.Moment{Index: index}, statemachine.Outside{})
+			m, point, err := from.StateAt(offline.RecoveryTarget{Index: index}, store.External{})
 			if fork, ok := errors.AsType[*offline.ForkError](err); ok && from.Branch == "" {
 				branches = append(branches, fork.Branches...)
 			}
 			if err == nil && !d.isOwn(m) &&
-				!slices.Contains(d.cloneStates, node.StateMark{Index: point.Index, Hash: m.StateHash()}) {
+				!slices.Contains(d.cloneStates, core.IndexedHash{Index: point.Index, Hash: m.StateHash()}) {
 				d.Failf(invariantRealState, "branch %q gives a state at %v that no cluster had",
 					from.Branch, point)
 			}
@@ -218,7 +221,7 @@ func (d *bucketDamage) drill(wait time.Duration) error {
 	if err != nil || d.series == "" {
 		return err
 	}
-	m, point, err := d.list(series, math.MaxUint64).StateAt(offline.Moment{}, statemachine.Outside{})
+	m, point, err := d.list(series, math.MaxUint64).StateAt(offline.RecoveryTarget{}, store.External{})
 	if err != nil || !d.isOwn(m) || point.Index < written {
 		d.Failf(invariantRealState, "a drill passes after entry %d, but a restore gives another "+
 			"state, at %v (error: %v)", written, point, err)

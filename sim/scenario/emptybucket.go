@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -18,17 +18,17 @@ func EmptiesBucket(r *Run) {
 		return
 	}
 	r.Story.Highlight("the backup bucket is emptied, and rejects uploads")
-	r.Counts.Struck.Add("bucket", 1)
+	r.Counts.Injected.Add("bucket", 1)
 	defer r.Effects.Global(fault.BucketEffect, func(bool) {}).Release()
 	saved := new(world.Bucket)
 	saved.Take(r.Bucket)
 	r.Bucket.Take(r.World.NewBucket())
-	r.Bucket.Trouble.Full = true
+	r.Bucket.Faults.Full = true
 	awaitBackupFailure(r, true, "objects_missing")
 	awaitBackupFailure(r, true, "log", "full_backup") // a full backup follows the log up to it
 	r.Story.Say("the bucket has its objects back, and accepts uploads")
 	r.Bucket.Take(saved)
-	r.Bucket.Trouble.Full = false
+	r.Bucket.Faults.Full = false
 	awaitBackupFailure(r, false, "log", "full_backup")
 	awaitUpload(r)
 }

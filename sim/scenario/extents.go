@@ -9,16 +9,18 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/liveness"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/liveness"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // Extents of value files are corrupted, and files are truncated or deleted, possibly on all members
@@ -33,22 +35,22 @@ type extentLoss struct {
 	run *Run
 	rng *prng.Source
 	// damaged lists each member's unreadable versions, oldest first. It is never iterated.
-	damaged map[*cluster.Seat][]statemachine.Stored
+	damaged map[*cluster.Replica][]statemachine.Stored
 	// lostFiles is the member whose files are truncated or deleted, or nil. Its values move when it
 	// restarts, so all of them count as damaged.
-	lostFiles    *cluster.Seat
+	lostFiles    *cluster.Replica
 	pendingReads int
 }
 
-// LosesStretches corrupts extents (byte ranges) of value files, on any number of members.
-func LosesStretches(r *Run) {
-	l := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Seat][]statemachine.Stored{}}
+// LosesExtents corrupts extents (byte ranges) of value files, on any number of members.
+func LosesExtents(r *Run) {
+	l := &extentLoss{run: r, rng: r.World.Stream("stretches"), damaged: map[*cluster.Replica][]statemachine.Stored{}}
 	if !r.begin(slices.ContainsFunc(r.Present(), hasValueFiles)) || !awaitStableLeader(r) {
 		return
 	}
 	defer liveness.Steady(r.Cluster)() // a reader gives up on a briefly silent peer
 	// A value that is being moved could be damaged at its new location, unknown to the run.
-	busy := func(s *cluster.Seat) bool { return s.Process == nil || s.Host.LanesBusy() }
+	busy := func(s *cluster.Replica) bool { return s.Process == nil || s.Host.LanesBusy() }
 	if !r.await("idle disks",
 		func() bool { return converged(r) && !slices.ContainsFunc(r.Present(), busy) }) {
 		return
@@ -67,10 +69,10 @@ func LosesStretches(r *Run) {
 }
 
 // inject damages the members' disks, and makes each member read some of the damage.
-func (l *extentLoss) inject(present []*cluster.Seat) {
+func (l *extentLoss) inject(present []*cluster.Replica) {
 	l.rng.Shuffle(len(present), func(i, j int) { present[i], present[j] = present[j], present[i] })
 	// Another member then stays intact, and no retained snapshot needs these files.
-	if len(present) > 1 && l.run.Setup.Node.RetainLog == (node.Retained{}) && l.rng.Permille(500) {
+	if len(present) > 1 && l.run.Setup.Node.RetainLog == (core.Retained{}) && l.rng.Permille(500) {
 		l.loseFiles(present[0])
 		present = present[2:]
 	}
@@ -87,7 +89,7 @@ func (l *extentLoss) inject(present []*cluster.Seat) {
 }
 
 // corruptExtents corrupts an extent in some of a member's files, and records the affected versions.
-func (l *extentLoss) corruptExtents(s *cluster.Seat) {
+func (l *extentLoss) corruptExtents(s *cluster.Replica) {
 	disk := s.Host.Disk("snap")
 	var defects []world.Defect
 	for _, f := range check.ValueFiles(s) {
@@ -118,7 +120,7 @@ func (l *extentLoss) corruptExtents(s *cluster.Seat) {
 }
 
 // loseFiles truncates and deletes files of a member, while it is down or shortly before a restart.
-func (l *extentLoss) loseFiles(s *cluster.Seat) {
+func (l *extentLoss) loseFiles(s *cluster.Replica) {
 	r, disk, whileRunning := l.run, s.Host.Disk("snap"), l.rng.Permille(400)
 	l.lostFiles = s
 	s.ValuesDamaged = true
@@ -148,7 +150,7 @@ func (l *extentLoss) loseFiles(s *cluster.Seat) {
 
 // readDamaged reads one damaged value, and sometimes all keys or a snapshot. It must be called in a
 // turn.
-func (l *extentLoss) readDamaged(s *cluster.Seat) {
+func (l *extentLoss) readDamaged(s *cluster.Replica) {
 	m := s.Process.Member
 	v := m.AcquireView()
 	defer v.Release()
@@ -161,20 +163,20 @@ func (l *extentLoss) readDamaged(s *cluster.Seat) {
 	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}
 	if request := []proto.Message{all, &pb.SnapshotRequest{}, nil}[l.rng.Intn(3)]; request != nil {
 		l.pendingReads++
-		root := statemachine.Caller{User: client.RootUser}
+		root := logentry.Caller{User: client.RootUser}
 		_, root.AuthRevision = v.Auth()
 		l.run.Clients.ServeHere(s.Process, call.Caller{Caller: root}, request, done)
 	}
 }
 
 // checkValueError fails the run if err is a ValueError for a value that some member has intact.
-func (l *extentLoss) checkValueError(s *cluster.Seat, description string, err error) {
-	var valueErr *statemachine.ValueError
+func (l *extentLoss) checkValueError(s *cluster.Replica, description string, err error) {
+	var valueErr *store.ValueError
 	if !errors.As(err, &valueErr) {
 		return
 	}
 	for _, o := range l.run.Present() {
-		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, revision statemachine.Revision) int {
+		_, hit := slices.BinarySearchFunc(l.damaged[o], valueErr.Revision, func(version statemachine.Stored, revision store.Revision) int {
 			return version.Compare(revision)
 		})
 		if !hit && o != l.lostFiles && !hasCompacted(o, valueErr) {
@@ -186,7 +188,7 @@ func (l *extentLoss) checkValueError(s *cluster.Seat, description string, err er
 
 // hasCompacted reports whether a member has compacted a version. Auto-compaction may run at any
 // time, and a backup that began earlier still needs that version.
-func hasCompacted(s *cluster.Seat, version *statemachine.ValueError) bool {
+func hasCompacted(s *cluster.Replica, version *store.ValueError) bool {
 	if s.Process == nil {
 		return false
 	}
@@ -197,9 +199,9 @@ func hasCompacted(s *cluster.Seat, version *statemachine.ValueError) bool {
 }
 
 // repairTime returns the time for two fast passes over all values.
-func (l *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
+func (l *extentLoss) repairTime(present []*cluster.Replica) (d time.Duration) {
 	n := &l.run.Setup.Node
-	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*l.run.Setup.DiskMost
+	bytes, step := 16*cmp.Or(int64(n.Limits.ScrubBytes), 256<<10), 2*n.TickInterval+20*l.run.Setup.MaxDiskLatency
 	for _, s := range present {
 		d = max(d, 2*time.Duration(2+s.Host.Disk("snap").Used()/bytes)*step)
 	}
@@ -207,10 +209,10 @@ func (l *extentLoss) repairTime(present []*cluster.Seat) (d time.Duration) {
 }
 
 // verify reads all values on all members.
-func (l *extentLoss) verify(present []*cluster.Seat) {
+func (l *extentLoss) verify(present []*cluster.Replica) {
 	r := l.run
 	if r.Failure == nil && l.pendingReads > 0 {
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: "a read of damaged values has no response"})
+		r.Fail(&cluster.Failure{Invariant: "liveness", Message: "a read of damaged values has no response"})
 	}
 	for _, s := range present {
 		if r.Failure != nil || s.Process == nil {
@@ -228,4 +230,4 @@ func (l *extentLoss) verify(present []*cluster.Seat) {
 	}
 }
 
-func hasValueFiles(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }
+func hasValueFiles(s *cluster.Replica) bool { return len(check.ValueFiles(s)) > 0 }

@@ -7,8 +7,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/sim/check/liveness"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -22,7 +22,7 @@ func Failover(r *Run) {
 		return
 	}
 	defer useFastNetwork(r)()
-	if r.Faults.Ways != nil { // until all connections are old enough to be redialed at once
+	if r.Faults.Routes != nil { // until all connections are old enough to be redialed at once
 		r.sleep(minConnectionAge)
 	}
 	if !awaitStableLeader(r) {
@@ -32,7 +32,7 @@ func Failover(r *Run) {
 	for c.At == l || !slices.Contains(voters, c.At) {
 		c.At = voters[rng.Intn(len(voters))]
 	}
-	if !r.Clients.Introduce(c) {
+	if !r.Clients.LogIn(c) {
 		return
 	}
 	acknowledged := false
@@ -49,7 +49,7 @@ func Failover(r *Run) {
 	l.Crash(false)
 	write()
 	if !r.Advance(r.World.Now()+timeout, func() bool { return acknowledged }) {
-		r.Fail(&cluster.Failure{Promise: "prompt failover", Story: fmt.Sprintf("leader %s was killed, and %v later no write was acknowledged; an election timeout is %v",
+		r.Fail(&cluster.Failure{Invariant: "prompt failover", Message: fmt.Sprintf("leader %s was killed, and %v later no write was acknowledged; an election timeout is %v",
 			l.Name, timeout, r.Setup.ElectionTimeout()), Subject: r.Clients.Waiting()})
 		return
 	}
@@ -63,7 +63,7 @@ const fastHopDelay = 2 * time.Millisecond
 // useFastNetwork makes the disks steady and the network lossless, with delays up to fastHopDelay.
 func useFastNetwork(r *Run) (undo func()) {
 	undo = liveness.Steady(r.Cluster)
-	r.Effects.SetBaseline(world.Weather{DelayLeast: fastHopDelay / 10, DelayMost: fastHopDelay,
+	r.Effects.SetBaseline(world.LinkConditions{MinDelay: fastHopDelay / 10, MaxDelay: fastHopDelay,
 		BulkBytesPerSecond: r.Setup.Fair.BulkBytesPerSecond})
 	r.sleep(4 * r.Setup.ElectionTimeout())
 	return undo
@@ -73,5 +73,5 @@ func useFastNetwork(r *Run) (undo func()) {
 // About twenty sequential messages follow, each of which may wait for a turn to end, and four WAL
 // writes: two votes and two entries.
 func failoverTimeout(r *Run) time.Duration {
-	return r.Setup.Node.TickInterval + 40*fastHopDelay + 8*r.Setup.DiskMost
+	return r.Setup.Node.TickInterval + 40*fastHopDelay + 8*r.Setup.MaxDiskLatency
 }

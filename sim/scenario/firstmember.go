@@ -6,9 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/links"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -20,7 +21,7 @@ const invariantOneCluster = "no second cluster beside a reachable one"
 // others reach it, and otherwise once they do.
 func FirstMember(r *Run) {
 	rng := r.World.Stream("first member")
-	first := r.Seats[0]
+	first := r.Replicas[0]
 	if !r.begin(r.Setup.Members == 1 && slices.Contains(r.Voters(), first)) {
 		return
 	}
@@ -38,12 +39,12 @@ func FirstMember(r *Run) {
 	wiped := rival.Occupy(first)
 	wiped.Flags.Reachable = true
 	checkWaitsForPeers(rival)
-	rival.Excuses = []cluster.Excuse{{
-		Why: "it was wiped, and has met its cluster",
-		Applies: func(_ *cluster.Seat, err error, _ bool) bool {
-			return errors.Is(err, node.ErrBootstrapped) || errors.Is(err, node.ErrStaleData)
+	rival.AllowedExits = []cluster.AllowedExit{{
+		Exemption: "it was wiped, and has met its cluster",
+		Applies: func(_ *cluster.Replica, err error, _ bool) bool {
+			return errors.Is(err, membership.ErrBootstrapped) || errors.Is(err, core.ErrStaleData)
 		},
-		Exited: func(s *cluster.Seat) { s.Gone = true },
+		Exited: func(s *cluster.Replica) { s.Gone = true },
 	}}
 	r.sleep(rng.Duration(0, 10*time.Second))
 	wiped.Start(false)
@@ -71,12 +72,12 @@ func checkWaitsForPeers(c *cluster.Cluster) {
 	c.On.Started.Add(func(*cluster.Process) {
 		deadline = c.World.Now() + 2*links.RedialPeriod*9/10 // its clock may run fast
 	})
-	c.On.Greeted.Add(func(*cluster.Process, port.MemberID) {
+	c.On.PeerConnected.Add(func(*cluster.Process, port.MemberID) {
 		contacted = contacted || c.World.Now() < deadline
 	})
-	c.On.Committed.Add(func(p *cluster.Process, _ node.LogEntry) {
+	c.On.Committed.Add(func(p *cluster.Process, _ core.LogEntry) {
 		if contacted || c.World.Now() < deadline {
-			c.Failf(invariantOneCluster, "%s bootstraps; a peer has contacted it: %t", p.Seat.Name,
+			c.Failf(invariantOneCluster, "%s bootstraps; a peer has contacted it: %t", p.Replica.Name,
 				contacted)
 		}
 	})

@@ -8,21 +8,21 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Flooder is a client that keeps the request queue of the member To full. It is not in the
 // operation history. During a flood, applying a request keeps a member busy for simulated time.
 type Flooder struct {
 	run            *Run
-	To             *cluster.Seat
+	To             *cluster.Replica
 	value          []byte
 	workPerRequest time.Duration // see floodWork
 	// stopped ends new requests. workDisabled ends the simulated cost of applying them.
@@ -37,7 +37,7 @@ type Flooder struct {
 // waits only for the work in flight. Another client's put also waits for one round of the flood,
 // but not for its backlog. Neither is refused.
 func Flood(r *Run) {
-	timeout := 40*fastHopDelay + 8*r.Setup.DiskMost + 4*floodWindow
+	timeout := 40*fastHopDelay + 8*r.Setup.MaxDiskLatency + 4*floodWindow
 	if !r.begin(r.Setup.Floods && !r.Setup.Users && !r.Setup.Mix.Alarms && timeout <= floodDuration/5) {
 		return
 	}
@@ -49,7 +49,7 @@ func Flood(r *Run) {
 	to, size := r.Clients.PickMember(rng), []int{10, setup.FloodLarge}[rng.Intn(2)]
 	r.Story.Highlight("a client floods %s with puts of %d bytes", to.Name, size)
 	r.Counts.Floods++
-	f := Pour(r, to, floodWork, size)
+	f := StartFlood(r, to, floodWork, size)
 	r.sleep(floodDuration / 4) // until the queue is full
 	leaders := r.Counts.Leaders
 	for n := 0; r.Failure == nil && n < 20; n++ {
@@ -69,7 +69,7 @@ func Flood(r *Run) {
 	r.Advance(r.World.Now()+client.ServeWithin, func() bool { return f.pending == 0 })
 	f.End()
 	if f.refused == 0 {
-		r.Fail(&cluster.Failure{Promise: "a flood is refused", Story: "a client exceeded the limit of pending requests, and none was refused"})
+		r.Fail(&cluster.Failure{Invariant: "a flood is refused", Message: "a client exceeded the limit of pending requests, and none was refused"})
 	}
 	Recover(r, "after a flood")
 }
@@ -130,13 +130,13 @@ func (f *Flooder) fail(description, outcome string) {
 }
 
 // chargeWork keeps a member busy for the simulated cost of applying an entry.
-func (f *Flooder) chargeWork(p *cluster.Process, e node.LogEntry) {
+func (f *Flooder) chargeWork(p *cluster.Process, e core.LogEntry) {
 	if f.workDisabled {
 		return
 	}
 	requests, known := f.requestsPerEntry[e.Index]
 	if !known {
-		b, err := statemachine.Decode(e.Data, format.Newest)
+		b, err := logentry.Decode(e.Data, format.Newest)
 		if err != nil {
 			return
 		}
@@ -145,7 +145,7 @@ func (f *Flooder) chargeWork(p *cluster.Process, e node.LogEntry) {
 		}
 		f.requestsPerEntry[e.Index] = requests
 	}
-	p.Seat.Host.Spend(f.workPerRequest * time.Duration(requests+len(e.Data)/(2<<10)))
+	p.Replica.Host.Spend(f.workPerRequest * time.Duration(requests+len(e.Data)/(2<<10)))
 }
 
 const (
@@ -159,8 +159,8 @@ const (
 	floodExcess = 20
 )
 
-// Pour starts a flood of puts with values of the given size. Each keeps a member busy for work.
-func Pour(r *Run, to *cluster.Seat, work time.Duration, size int) *Flooder {
+// StartFlood starts a flood of puts with values of the given size. Each keeps a member busy for work.
+func StartFlood(r *Run, to *cluster.Replica, work time.Duration, size int) *Flooder {
 	f := &Flooder{run: r, To: to, workPerRequest: work, value: make([]byte, size)}
 	r.On.Committed.Add(f.chargeWork)
 	f.refill()

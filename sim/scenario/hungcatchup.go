@@ -3,7 +3,7 @@ package scenario
 import (
 	"slices"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -28,7 +28,7 @@ func HungCatchUp(r *Run) {
 	isolation := r.Effects.Isolate(lagging.Host)
 	for range config.CatchUpEntries + 10 {
 		done := false
-		proposeNoop(leader.Process, func(node.Applied, error) { done = true })
+		proposeNoop(leader.Process, func(core.Applied, error) { done = true })
 		if !r.await("a write", func() bool { return done }) {
 			return
 		}
@@ -39,7 +39,7 @@ func HungCatchUp(r *Run) {
 		r.Effects.StallLane(leader.Host, slices.Index(cluster.Lanes, "HistoryLane")),
 		r.Effects.Cut(leader.Host, third.Host), r.Effects.Cut(third.Host, leader.Host))
 	isolation.Release()
-	proposeNoop(leader.Process, func(node.Applied, error) {})
+	proposeNoop(leader.Process, func(core.Applied, error) {})
 
 	limit := client.ServeWithin
 	caughtUp := func() bool {

@@ -4,12 +4,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/effect"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -31,7 +32,7 @@ func HungLeader(r *Run) {
 		p := l.Process
 		r.Story.Highlight("leader %s's WAL hangs until it hands over", l.Name)
 		hang := hangWAL(r, p)
-		if !r.Advance(r.World.Now()+attempts*timeout, func() bool { return p.Role != node.Leader }) {
+		if !r.Advance(r.World.Now()+attempts*timeout, func() bool { return p.Role != core.Leader }) {
 			r.Failf("a leader with a hung disk hands over", "%s still leads after %v", l.Name,
 				attempts*timeout)
 		}
@@ -42,22 +43,22 @@ func HungLeader(r *Run) {
 
 // hangWAL stalls a leader's WAL, and gives it an entry to write.
 func hangWAL(r *Run, p *cluster.Process) effect.Handle {
-	proposeNoop(p, func(node.Applied, error) {})
-	return r.Effects.StallLane(p.Seat.Host, cluster.WALLane)
+	proposeNoop(p, func(core.Applied, error) {})
+	return r.Effects.StallLane(p.Replica.Host, cluster.WALLane)
 }
 
 // proposeNoop adds an entry without effect to the log. It needs no user and no space.
-func proposeNoop(p *cluster.Process, done func(node.Applied, error)) {
+func proposeNoop(p *cluster.Process, done func(core.Applied, error)) {
 	noop := &pb.InternalRaftRequest{LeaseCheckpoint: &pb.LeaseCheckpointRequest{}}
-	statemachine.Itself.Sign(noop)
-	p.Seat.Host.Do(0, world.Request, func() { p.Member.Propose(node.Rank{}, noop, done) })
+	statemachine.MemberCaller.Sign(noop)
+	p.Replica.Host.Do(0, world.Request, func() { p.Member.Propose(core.Priority{}, noop, done) })
 }
 
-// Unproved makes a leader fail to confirm its leadership for a lease renewal through each member,
-// and still remain leader. The leader's WAL stalls briefly, and the messages of a handover are
-// dropped. The cluster is healthy afterwards, so each renewal must get a response. Among random
+// UnconfirmedLeader makes a leader fail to confirm its leadership for a lease renewal through each
+// member, and still remain leader. The leader's WAL stalls briefly, and the messages of a handover
+// are dropped. The cluster is healthy afterwards, so each renewal must get a response. Among random
 // faults, a forgotten renewal would time out unnoticed.
-func Unproved(r *Run) {
+func UnconfirmedLeader(r *Run) {
 	electionTimeout, tick := r.Setup.ElectionTimeout(), r.Setup.Node.TickInterval
 	if !r.begin(len(r.Voters()) >= 3 && r.Setup.RequestTimeout() >= 2*electionTimeout) {
 		return
@@ -73,14 +74,14 @@ func Unproved(r *Run) {
 	blockTransfer := true
 	r.On.Sending.Add(func(m cluster.Message) bool {
 		return blockTransfer && (check.RaftOf(m.Payload, raftpb.MsgTimeoutNow) != nil ||
-			node.MessageKind(m.Payload) == "ping")
+			wire.MessageKind(m.Payload) == "ping")
 	})
 	r.Story.Highlight("leader %s's WAL hangs during lease renewals", l.Name)
 	hang := hangWAL(r, l.Process)
 	// The leader still applies the entries from before its stall. So the confirmation must wait for
 	// a later one, which Raft accepts only once the first transfer has timed out.
 	r.sleep(2*electionTimeout + 2*tick)
-	proposeNoop(l.Process, func(node.Applied, error) {})
+	proposeNoop(l.Process, func(core.Applied, error) {})
 	r.sleep(tick)
 	pending := 0
 	for _, s := range r.Voters() {
@@ -100,7 +101,7 @@ func Unproved(r *Run) {
 	hang.Release()
 	if !r.Advance(r.World.Now()+r.Setup.RequestTimeout()+electionTimeout,
 		func() bool { return pending == 0 }) {
-		r.Failf(client.PromiseAnswered, "%d renewals have no response after %s failed to confirm its leadership",
+		r.Failf(client.InvariantAnswered, "%d renewals have no response after %s failed to confirm its leadership",
 			pending, l.Name)
 	}
 	blockTransfer = false

@@ -14,9 +14,9 @@ import (
 // collectTimeout is how soon after the last request all value files must meet the space bound.
 const collectTimeout = time.Minute
 
-// Rest checks the space bound of value files on an idle cluster. Half of the runs with value files
-// compact first, sometimes after deleting all keys, and sometimes with a crash.
-func Rest(r *Run) {
+// IdleSpace checks the space bound of value files on an idle cluster. Half of the runs with value
+// files compact first, sometimes after deleting all keys, and sometimes with a crash.
+func IdleSpace(r *Run) {
 	rng := r.World.Stream("rest")
 	if !r.begin(true) {
 		return
@@ -32,13 +32,13 @@ func Rest(r *Run) {
 	for until := r.World.Now() + collectTimeout; r.Failure == nil; r.sleep(time.Second) {
 		problem := ""
 		for _, s := range r.Present() {
-			problem = cmp.Or(problem, r.Checks.TakesTooMuch(s))
+			problem = cmp.Or(problem, r.Checks.ExcessSpace(s))
 		}
 		if problem == "" {
 			return
 		}
 		if r.World.Now() >= until {
-			r.Failf(check.SpacePromise, "after %v without writes, %s", collectTimeout, problem)
+			r.Failf(check.InvariantSpace, "after %v without writes, %s", collectTimeout, problem)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func idleWithLowSpace(r *Run) {
 	}
 	for _, s := range r.Present() {
 		if s.Process != nil {
-			freeBytes := rng.Between(0, 2*check.Stored(s.Process)+1)
+			freeBytes := rng.Between(0, 2*check.StoredBytes(s.Process)+1)
 			r.Story.Highlight("%s must collect garbage with %d bytes of free space", s.Name, freeBytes)
 			defer r.Effects.FillDisk(s.Host, "snap", freeBytes).Release()
 		}

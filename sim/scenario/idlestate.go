@@ -9,15 +9,15 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/idle"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/idle"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
 const (
-	promiseIdle  = "an idle member returns to its idle state"
-	promiseBooks = "a member's bookkeeping is true"
+	invariantIdle       = "an idle member returns to its idle state"
+	invariantAccounting = "a member's bookkeeping is true"
 	// idleTimeout outlasts the backoffs that a run's faults can cause.
 	idleTimeout = 6 * time.Minute
 )
@@ -32,7 +32,7 @@ func IdleState(r *Run) {
 	for _, s := range r.Present() {
 		busy := idle.Fields
 		for pause := r.Setup.Ticks(1) / 3; r.Failure == nil; pause = min(pause*3/2, 5*time.Second) {
-			promise, problem := promiseIdle, "is down"
+			promise, problem := invariantIdle, "is down"
 			if p := s.Process; p != nil {
 				now := idle.Busy(p.Member, client.API(p))
 				busy = slices.DeleteFunc(now, func(f string) bool { return !slices.Contains(busy, f) })
@@ -49,22 +49,22 @@ func IdleState(r *Run) {
 	}
 }
 
-// describeUnrest returns the promise that a member does not keep yet, and how.
+// describeUnrest returns the invariant that does not hold yet for a member, and how.
 func describeUnrest(r *Run, p *cluster.Process, busy []string) (promise, problem string) {
 	switch status := p.Member.Status(); {
 	case len(busy) > 0:
-		return promiseIdle, "still has set: " + strings.Join(busy, ", ")
-	case p.Seat.Host.LanesBusy():
-		return promiseIdle, "still uses its disks"
+		return invariantIdle, "still has set: " + strings.Join(busy, ", ")
+	case p.Replica.Host.LanesBusy():
+		return invariantIdle, "still uses its disks"
 	case status.Health.Cause != node.Healthy || status.Health.Wait != 0 || status.Stalled ||
-		status.Short || status.Backpressure || status.Installing || status.SnapshotOverdue ||
+		status.NeedsSpaceAlarm || status.Backpressure || status.Installing || status.SnapshotOverdue ||
 		status.Corrupt || status.Unsynced > 0 || status.Leader == 0 ||
 		status.Backup.Problem != "" && status.Format >= format.Backups ||
-		len(status.Waiting)+len(status.Foreign)+status.PinnedViews > 0:
-		return promiseIdle, fmt.Sprintf("reports %+v", status)
+		len(status.Waiting)+len(status.ForeignPeers)+status.PinnedViews > 0:
+		return invariantIdle, fmt.Sprintf("reports %+v", status)
 	}
 	if problem := check.LeftoverFiles(p); problem != "" {
-		return promiseIdle, problem
+		return invariantIdle, problem
 	}
-	return promiseBooks, cmp.Or(check.WrongBooks(p), check.WrongLeadership(p))
+	return invariantAccounting, cmp.Or(check.WrongFileAccounting(p), check.WrongLeadership(p))
 }

@@ -7,7 +7,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -25,32 +27,32 @@ const (
 // addIsolationChecks checks each side's messages and leaders, while the two are connected.
 func (b *splitBrain) addIsolationChecks() {
 	b.connected = true
-	b.checkIgnores(b.Cluster, b.rival.Seats)
+	b.checkIgnores(b.Cluster, b.rival.Replicas)
 	b.checkIgnores(b.rival, b.survivors)
 }
 
-func (b *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat) {
+func (b *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Replica) {
 	foreign := func(id port.MemberID) bool {
 		return b.connected &&
-			slices.ContainsFunc(others, func(s *cluster.Seat) bool { return s.Peer.ID == id })
+			slices.ContainsFunc(others, func(s *cluster.Replica) bool { return s.Peer.ID == id })
 	}
 	side.On.Sending.Add(func(m cluster.Message) bool {
 		if foreign(m.To) && isResponse(m.Payload) {
-			b.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Seat.Name, b.NameOf(m.To),
+			b.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Replica.Name, b.NameOf(m.To),
 				node.MessageText(m.Payload))
 		}
 		return false
 	})
-	side.On.RoleChanged.Add(func(member *cluster.Process, s node.Standing) {
+	side.On.RoleChanged.Add(func(member *cluster.Process, s core.RaftState) {
 		if foreign(s.Leader) {
-			b.Failf(invariantIsolation, "%s follows %s", member.Seat.Name, b.NameOf(s.Leader))
+			b.Failf(invariantIsolation, "%s follows %s", member.Replica.Name, b.NameOf(s.Leader))
 		}
 	})
 	side.On.Failed.Add(func(member *cluster.Process, err error) {
 		// A handshake has no history, so a released build exits at any peer's newer format.
-		// fault.olderBuildExcuse counts that, and checks its cause.
-		if b.connected && !errors.Is(err, node.ErrOutdated) {
-			b.Failf(invariantIsolation, "%s exits: %v", member.Seat.Name, err)
+		// fault.olderBuildExit counts that, and checks its cause.
+		if b.connected && !errors.Is(err, core.ErrOutdated) {
+			b.Failf(invariantIsolation, "%s exits: %v", member.Replica.Name, err)
 		}
 	})
 }
@@ -58,7 +60,7 @@ func (b *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Seat)
 // isResponse reports whether a message shows that its sender has accepted one of the receiver's. In
 // a hash check, both the hash and the corruption verdict do.
 func isResponse(payload []byte) bool {
-	switch node.MessageKind(payload) {
+	switch wire.MessageKind(payload) {
 	case "chunk-ack", "lease-answer", "ready-answer":
 		return true
 	case "hash":
@@ -68,7 +70,7 @@ func isResponse(payload []byte) bool {
 		raftpb.MsgPreVoteResp, raftpb.MsgReadIndexResp) != nil
 }
 
-// The requests among the operations of node/internal/integrity/hashmessage.go.
+// The requests among the operations of node/integrity/hashmessage.go.
 const (
 	hashRequest        = 0
 	historyHashRequest = 0x80
@@ -77,7 +79,7 @@ const (
 // awaitReports waits until each member that receives messages from the other history reports it.
 // damaged means that the first survivor cannot start.
 func (b *splitBrain) awaitReports(damaged bool) {
-	var silent *cluster.Seat
+	var silent *cluster.Replica
 	reported := func() bool {
 		silent = b.firstMissingReport(damaged)
 		return silent == nil
@@ -92,10 +94,10 @@ func (b *splitBrain) awaitReports(damaged bool) {
 
 // firstMissingReport returns a member whose report is missing, or nil. The second history's leader
 // receives the survivors' campaigns, and sends heartbeats to those that are initial members.
-func (b *splitBrain) firstMissingReport(damaged bool) *cluster.Seat {
+func (b *splitBrain) firstMissingReport(damaged bool) *cluster.Replica {
 	leader := b.rival.Leader()
 	if leader == nil {
-		return b.rival.Seats[0]
+		return b.rival.Replicas[0]
 	}
 	for i, s := range b.survivors {
 		switch {
@@ -113,6 +115,6 @@ func (b *splitBrain) firstMissingReport(damaged bool) *cluster.Seat {
 	return nil
 }
 
-func reportsForeign(s, foreign *cluster.Seat) bool {
-	return s.Process != nil && slices.Contains(s.Process.Member.Status().Foreign, foreign.Peer.ID)
+func reportsForeign(s, foreign *cluster.Replica) bool {
+	return s.Process != nil && slices.Contains(s.Process.Member.Status().ForeignPeers, foreign.Peer.ID)
 }

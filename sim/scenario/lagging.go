@@ -6,14 +6,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 const (
@@ -30,7 +31,7 @@ const (
 type lagRound struct {
 	run           *Run
 	rng           *prng.Source
-	follower      *cluster.Seat
+	follower      *cluster.Replica
 	leader        *cluster.Process
 	term          uint64
 	activeWriters int
@@ -71,16 +72,16 @@ func (l *lagRound) play() {
 	downtime, long, mode := l.rng.Duration(200*time.Millisecond, 3*time.Second), l.rng.Permille(600), l.rng.Intn(3)
 	if long {
 		// Long enough that the leader stops waiting for it.
-		downtime += node.AwaitedTicks * r.Setup.Node.TickInterval * 11 / 10
+		downtime += storage.AwaitedTicks * r.Setup.Node.TickInterval * 11 / 10
 	}
 	r.Story.Highlight("follower %s misses %v of writes, and must catch up", f.Name, downtime)
 	reconnect := l.disconnect(mode)
 	r.sleep(downtime)
-	if r.Setup.Lag.Rotten {
+	if r.Setup.Lag.Corrupt {
 		// The leader finds the damage when it reads old entries. The follower must still catch up.
-		r.Story.Say("old entries are corrupted on leader %s", l.leader.Seat.Name)
+		r.Story.Say("old entries are corrupted on leader %s", l.leader.Replica.Name)
 		rotRNG := r.World.Stream("lag rot")
-		fault.RotEntries(l.leader.Seat, rotRNG, 30+rotRNG.Intn(970))
+		fault.CorruptEntries(l.leader.Replica, rotRNG, 30+rotRNG.Intn(970))
 	}
 	l.returned = true
 	r.Story.Say("%s is back", f.Name)
@@ -96,7 +97,7 @@ func (l *lagRound) play() {
 		r.Counts.LagSnapshots += uint64(min(l.snapshots, 1))
 	}
 	// Entries after a snapshot may be corrupt too.
-	if l.snapshots > 1 && !r.Setup.Lag.Rotten && l.sameLeader() {
+	if l.snapshots > 1 && !r.Setup.Lag.Corrupt && l.sameLeader() {
 		r.Failf("catching up", "%s was away for %v and was then sent %d snapshots, but one must suffice",
 			f.Name, downtime, l.snapshots)
 	}
@@ -119,7 +120,7 @@ func (l *lagRound) disconnect(mode int) (reconnect func()) {
 // startWriter makes a client write to the leader until the round ends. It compacts regularly, to
 // keep the state small.
 func (l *lagRound) startWriter(c *client.Client) {
-	c.At = l.leader.Seat
+	c.At = l.leader.Replica
 	key := fmt.Appendf(nil, "f/%d", c.ID)
 	value := make([]byte, l.run.Setup.Lag.ValueBytes)
 	c.Done = func(bool) {
@@ -161,7 +162,7 @@ func (l *lagRound) caughtUp() bool {
 // sameLeader reports whether the leader is unchanged. A new one restarts the catch-up, so no bound
 // holds.
 func (l *lagRound) sameLeader() bool {
-	return l.leader.Seat.Process == l.leader && l.leader.Role == node.Leader && l.leader.Term == l.term
+	return l.leader.Replica.Process == l.leader && l.leader.Role == core.Leader && l.leader.Term == l.term
 }
 
 // countSnapshot counts the snapshots sent to the follower after its return.

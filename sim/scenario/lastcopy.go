@@ -3,14 +3,14 @@ package scenario
 import (
 	"errors"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/datadir"
-	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // A survivor with damaged disks starts with --repair-from-peers, and only the second history has a
@@ -28,7 +28,7 @@ type survivorState struct {
 }
 
 // damageSurvivor damages a survivor's disks so that it cannot start. It reports whether it did.
-func (b *splitBrain) damageSurvivor(s *cluster.Seat) bool {
+func (b *splitBrain) damageSurvivor(s *cluster.Replica) bool {
 	// Without a snapshot, the damage may leave no data to protect. An added member then rightly
 	// joins under an unused id that the second history lists at its URL: see node/boot/markers.go.
 	disk, _ := s.Host.Disk("snap").Peek()
@@ -45,7 +45,7 @@ func (b *splitBrain) damageSurvivor(s *cluster.Seat) bool {
 			b.Failf(invariantLastCopy, "the second history replaces %s", s.Name)
 		}
 	})
-	b.On.Starting.Add(func(starting *cluster.Seat) {
+	b.On.Starting.Add(func(starting *cluster.Replica) {
 		if starting == s && state.damaged {
 			b.checkDataKept(s)
 		}
@@ -54,28 +54,28 @@ func (b *splitBrain) damageSurvivor(s *cluster.Seat) bool {
 }
 
 // checkDataKept fails the run if a survivor's data directory has become another member's.
-func (b *splitBrain) checkDataKept(s *cluster.Seat) {
-	identity, known, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir)
+func (b *splitBrain) checkDataKept(s *cluster.Replica) {
+	identity, known, _ := boot.ReadIdentity(s.Host.Tree(), s.Flags.DataDir)
 	if known && identity.Self != s.Peer.ID {
 		b.Failf(invariantLastCopy, "%s has moved its data aside, to join as %s", s.Name,
 			b.NameOf(identity.Self))
 	}
 }
 
-// damagedSurvivorExcuse also acts like the server: after a refusal for damage, it restarts the
+// damagedSurvivorExit also acts like the server: after a refusal for damage, it restarts the
 // member to request a repair.
-var damagedSurvivorExcuse = cluster.Excuse{
-	Why: verdict.OtherHistory.Name,
-	Applies: func(s *cluster.Seat, err error, starting bool) bool {
+var damagedSurvivorExit = cluster.AllowedExit{
+	Exemption: verdict.OtherHistory.Name,
+	Applies: func(s *cluster.Replica, err error, starting bool) bool {
 		state := cluster.Local[survivorState](s)
 		switch {
 		case !starting || !state.damaged:
 			return false
-		case errors.Is(err, call.ErrOtherHistory):
+		case errors.Is(err, call.ErrOtherClusterHistory):
 			markLastCopyKept.Hit()
 			state.refused = true
 			return true
-		case errors.Is(err, datadir.ErrWALPlace): // the other history has never seen it start
+		case errors.Is(err, datadir.ErrWALLocation): // the other history has never seen it start
 			state.refused = true
 			return true
 		case !boot.Repairable(s.Host.Tree(), err):

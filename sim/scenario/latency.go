@@ -8,15 +8,15 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/sim/check/liveness"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/liveness"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
 )
 
-const promiseLatency = "without faults, a request takes only its round trips and fsyncs"
+const invariantLatency = "without faults, a request takes only its round trips and fsyncs"
 
 const (
 	// hopDelay is every message's delay during Latency. A wait for a tick is far longer.
@@ -31,11 +31,11 @@ const (
 // Latency sends each kind of request to each member of an idle cluster. A lost wake-up is hidden
 // by the next tick, heartbeat or retry, so only a bound far below those shows it.
 func Latency(r *Run) {
-	if !r.begin(r.Setup.DiskMost <= 5*time.Millisecond) {
+	if !r.begin(r.Setup.MaxDiskLatency <= 5*time.Millisecond) {
 		return
 	}
 	defer liveness.Steady(r.Cluster)()
-	r.Effects.SetBaseline(world.Weather{DelayLeast: hopDelay, DelayMost: hopDelay,
+	r.Effects.SetBaseline(world.LinkConditions{MinDelay: hopDelay, MaxDelay: hopDelay,
 		BulkBytesPerSecond: r.Setup.Fair.BulkBytesPerSecond})
 	setTimed(r, true)
 	defer setTimed(r, false)
@@ -59,7 +59,7 @@ func Latency(r *Run) {
 // setTimed turns off the delays that stand for a busy machine, or on again.
 func setTimed(r *Run, timed bool) {
 	r.Clients.Timed = timed
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		if timed {
 			s.Host.JoinTurns(0)
 		} else {
@@ -102,7 +102,7 @@ func (t *stopwatch) timeRequests() {
 	t.timeCall("a transaction", writeSyncs, &pb.TxnRequest{Success: []*pb.RequestOp{
 		{Request: &pb.RequestOp_RequestPut{RequestPut: put()}}, get}})
 	t.timeCall("a streamed range", 0, workload.Streamed{RangeRequest: &pb.RangeRequest{Key: key}})
-	if t.Setup.Posts.Lines > 0 {
+	if t.Setup.HTTP2Calls.Lines > 0 {
 		t.Clients.SetWindows(0)
 		c.Send(&pb.RangeRequest{Key: key}, "a")
 		t.sleep(requestHops * hopDelay)
@@ -111,7 +111,7 @@ func (t *stopwatch) timeRequests() {
 	t.timeStream("a lease renewal", &pb.LeaseKeepAliveRequest{ID: backgroundLease})
 	t.timeStream("a lease's TTL", &pb.LeaseTimeToLiveRequest{ID: backgroundLease})
 	// A tiny output buffer makes each chunk take many round trips.
-	if c.At == t.Voters()[0] && t.Setup.Posts.Server.MaxOutput == 0 {
+	if c.At == t.Voters()[0] && t.Setup.HTTP2Calls.Server.MaxOutput == 0 {
 		t.timeStream("a snapshot's next chunk", &pb.SnapshotRequest{})
 	}
 }
@@ -129,7 +129,7 @@ func (t *stopwatch) timeStream(what string, request proto.Message) {
 	messages, ended := 0, false
 	call := t.client.Prepare(client.ServeWithin, request, func(client.Reply) { ended = true })
 	call.Hears = func(proto.Message) { messages++ }
-	call.SetOut()
+	call.Dispatch()
 	for !ended && t.Failure == nil {
 		before := messages
 		t.within(what, 0, func() bool { return ended || messages > before })
@@ -147,25 +147,25 @@ func (t *stopwatch) within(what string, syncs int, done func() bool) {
 	if writing || t.isWriting() || t.Checks.Next != next {
 		syncs = writeSyncs // even a read may wait for a background entry, such as a lease's expiry
 	}
-	bound := requestHops*hopDelay + time.Duration(syncs)*t.Setup.DiskMost
+	bound := requestHops*hopDelay + time.Duration(syncs)*t.Setup.MaxDiskLatency
 	if others := int64(t.Checks.Next-next) - 1; others > 0 {
 		// With a window of one batch, each of them takes its own turn.
-		bound += time.Duration(others) * (2*hopDelay + t.Setup.DiskMost)
+		bound += time.Duration(others) * (2*hopDelay + t.Setup.MaxDiskLatency)
 	}
 	took := t.World.Now() - began
-	if verdict.Backpressure.If(&t.Counts, took > bound && t.Setup.Node.Limits.SwampedBytes > 0) {
+	if verdict.Backpressure.If(&t.Counts, took > bound && t.Setup.Node.Limits.ValueBacklogBytes > 0) {
 		bound += t.Setup.ElectionTimeout()
 	}
 	if took > bound {
-		t.Failf(promiseLatency, "%s at %s took %v from %v on, and needs at most %v", what,
+		t.Failf(invariantLatency, "%s at %s took %v from %v on, and needs at most %v", what,
 			t.client.At.Name, took, began, bound)
 	}
 }
 
 // isWriting reports whether a member has entries that it has not fsynced.
 func (t *stopwatch) isWriting() bool {
-	return slices.ContainsFunc(t.Present(), func(s *cluster.Seat) bool {
-		tail := s.Process.Member.Tail()
+	return slices.ContainsFunc(t.Present(), func(s *cluster.Replica) bool {
+		tail := s.Process.Member.LogTail()
 		return tail.Durable < tail.Last
 	})
 }

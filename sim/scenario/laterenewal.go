@@ -5,13 +5,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node/lessor"
+	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -36,16 +36,16 @@ func LateRenewal(r *Run) {
 	}
 	r.Story.Highlight("lease %x is renewed at %s just before it expires", rec.ID, l.Name)
 	dropping := true
-	r.On.Sending.Add(func(m cluster.Message) bool { return dropping && m.From.Seat == l })
+	r.On.Sending.Add(func(m cluster.Message) bool { return dropping && m.From.Replica == l })
 	sentAt := r.Now()
-	rec.Renewals = append(rec.Renewals, leases.Answer{Act: leases.Act{
-		Asked: sentAt, Until: sentAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
+	rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{
+		SentAt: sentAt, Until: sentAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
 	renewed := func(ttl int64, err error) {
 		markLateRenewal.HitIf(ttl > 0 && !dropping)
 		if err == nil && ttl == 0 && r.Counts.Leaders == leaders {
 			r.Failf("a lease does not expire while the leader holds its renewal",
 				"lease %x has expired; its renewal reached %s in time, at %s",
-				rec.ID, l.Name, linearizability.Clock(sentAt))
+				rec.ID, l.Name, linearizability.FormatTime(sentAt))
 		}
 	}
 	member := l.Process.Member
@@ -57,10 +57,10 @@ func LateRenewal(r *Run) {
 
 // leaseAboutToExpire grants a lease, and waits until two ticks before its deadline at the leader.
 // It returns nil if the grant fails or its response is too late.
-func leaseAboutToExpire(r *Run, leader *cluster.Seat) *leases.Record {
+func leaseAboutToExpire(r *Run, leader *cluster.Replica) *leases.Record {
 	s := r.Clients.AddSession("late renewer", client.SessionIDs+len(r.Clients.Sessions))
 	s.Client.At = leader
-	if !r.Clients.Introduce(s.Client) {
+	if !r.Clients.LogIn(s.Client) {
 		return nil
 	}
 	answered := false
@@ -72,8 +72,8 @@ func leaseAboutToExpire(r *Run, leader *cluster.Seat) *leases.Record {
 		return nil
 	}
 	for r.Failure == nil && leader.Process != nil {
-		deadlines := leader.Process.Member.LeaseEnds()
-		i := slices.IndexFunc(deadlines, func(e lessor.End) bool { return e.ID == s.Lease.ID })
+		deadlines := leader.Process.Member.LeaseDeadlines()
+		i := slices.IndexFunc(deadlines, func(e lease.Deadline) bool { return e.ID == s.Lease.ID })
 		if i < 0 {
 			return nil
 		}

@@ -14,13 +14,13 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/watches"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/sim/world/prng"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // A sole member has no peer from which to repair a damaged value. Only that value is lost: requests
@@ -72,11 +72,11 @@ func LosesValue(r *Run) {
 		if step.fails && err == nil && overwritten(s, lost) {
 			break // by a late request of the workload
 		}
-		var valueErr *statemachine.ValueError
+		var valueErr *store.ValueError
 		if namesKey := errors.As(err, &valueErr) && string(valueErr.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); namesKey != step.fails {
-			r.Fail(&cluster.Failure{Promise: "a lost value costs nothing but itself",
+			r.Fail(&cluster.Failure{Invariant: "a lost value costs nothing but itself",
 				Subject: linearizability.Subject{Ops: []int{len(r.Clients.History) - 1}, Clients: []int{c.ID}},
-				Story:   fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. The request must fail: %v. Its error: %v", lost.Key, lost.ModRevision, step.fails, err)})
+				Message: fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. The request must fail: %v. Its error: %v", lost.Key, lost.ModRevision, step.fails, err)})
 			return
 		}
 	}
@@ -86,7 +86,7 @@ func LosesValue(r *Run) {
 // have just resumed. The run's last check requires them to have caught up.
 func awaitResumedWatches(r *Run) {
 	isNew := func(w *watches.Record) bool {
-		return w.Live && r.World.Now() < time.Duration(w.Asked)+time.Second
+		return w.Live && r.World.Now() < time.Duration(w.SentAt)+time.Second
 	}
 	r.await("resumed watches", func() bool {
 		return converged(r) && !slices.ContainsFunc(r.Clients.Watches, isNew)
@@ -94,7 +94,7 @@ func awaitResumedWatches(r *Run) {
 }
 
 // overwritten reports whether a key no longer has a damaged value.
-func overwritten(s *cluster.Seat, lost *mvccpb.KeyValue) bool {
+func overwritten(s *cluster.Replica, lost *mvccpb.KeyValue) bool {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
 	current, err := v.Range(&pb.RangeRequest{Key: lost.Key, KeysOnly: true})
@@ -102,29 +102,29 @@ func overwritten(s *cluster.Seat, lost *mvccpb.KeyValue) bool {
 }
 
 // clearAlarms lets the operator clear an alarm although the workload has ended.
-func clearAlarms(r *Run, s *cluster.Seat) {
+func clearAlarms(r *Run, s *cluster.Replica) {
 	cleared := func() bool {
 		v := s.Process.Member.AcquireView()
 		defer v.Release()
 		return len(v.Alarms()) == 0
 	}
 	if !cleared() {
-		r.Actors.OperatorOnCall = true
+		r.Actors.HasQuotaOperator = true
 		r.Advance(r.World.Now()+client.ServeWithin, cleared)
-		r.Actors.OperatorOnCall = false
+		r.Actors.HasQuotaOperator = false
 	}
 }
 
 // corruptValue corrupts the current value of a random key, and returns it. It returns nil if the
 // value files have no suitable one.
-func corruptValue(s *cluster.Seat, rng *prng.Source) *mvccpb.KeyValue {
+func corruptValue(s *cluster.Replica, rng *prng.Source) *mvccpb.KeyValue {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
 	disk := s.Host.Disk("snap")
-	pieces := check.Pieces(s, v)
+	pieces := check.Extents(s, v)
 	rng.Shuffle(len(pieces), func(i, j int) { pieces[i], pieces[j] = pieces[j], pieces[i] })
 	for _, p := range pieces {
-		kv := check.Plain(s, p)
+		kv := check.PlainValue(s, p)
 		if kv == nil || kv.Lease != 0 || strings.IndexByte(string(kv.Key), '/') != 1 || client.IsQueueKey(kv.Key) {
 			continue
 		}
@@ -134,14 +134,14 @@ func corruptValue(s *cluster.Seat, rng *prng.Source) *mvccpb.KeyValue {
 		}
 		s.Cluster.Story.Highlight("the only copy of %q is corrupted on %s's disk", kv.Key, s.Name)
 		s.ValuesDamaged = true
-		disk.Rot(values.Name(p.File), p.Offset+rng.Between(0, int64(p.Bytes)-1), 1<<rng.Intn(8))
+		disk.FlipBits(values.Name(p.File), p.Offset+rng.Between(0, int64(p.Bytes)-1), 1<<rng.Intn(8))
 		return kv
 	}
 	return nil
 }
 
 // reachesQuota reports whether a request is a put that raises the NOSPACE alarm, by etcd's rule.
-func reachesQuota(s *cluster.Seat, m proto.Message) bool {
+func reachesQuota(s *cluster.Replica, m proto.Message) bool {
 	put, ok := m.(*pb.PutRequest)
 	quota := s.Cluster.Setup.Limits.QuotaBytes
 	if !ok || quota <= 0 || s.Process == nil || s.Process.Member == nil {
@@ -159,7 +159,7 @@ func requestWithRetry(r *Run, c *client.Client, m proto.Message, group string) e
 	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; {
 		overQuota := reachesQuota(c.At, m)
 		o := r.request(c, m, group)
-		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*statemachine.ValueError)) {
+		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*store.ValueError)) {
 			return o.Err
 		}
 		if overQuota && errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {

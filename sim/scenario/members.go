@@ -8,15 +8,17 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/damage"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // DiesWithinChange crashes the leader, and keeps it down, while the number of voters changes from
@@ -25,7 +27,7 @@ import (
 func DiesWithinChange(r *Run) {
 	rng := r.World.Stream("dies within a change")
 	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
-	lacksHints := func(s *cluster.Seat) bool { return s.Reads != 0 && s.Reads < format.Departures }
+	lacksHints := func(s *cluster.Replica) bool { return s.Reads != 0 && s.Reads < format.Departures }
 	if !r.begin(len(r.Voters()) >= 3 && !slices.ContainsFunc(r.Present(), lacksHints)) {
 		return
 	}
@@ -36,14 +38,14 @@ func DiesWithinChange(r *Run) {
 	if !r.AwaitConvergence() || !awaitStableLeader(r) {
 		return
 	}
-	change := statemachine.MemberChange{Kind: statemachine.Remove}
+	change := logentry.MemberChange{Kind: logentry.Remove}
 	change.Member.ID = uint64(followers(r, rng)[0].Peer.ID)
 	if len(r.Voters())%2 == 1 {
-		change.Kind, change.Member.ID = statemachine.Promote, uint64(findLearner(r).Peer.ID)
+		change.Kind, change.Member.ID = logentry.Promote, uint64(findLearner(r).Peer.ID)
 	}
-	var dead *cluster.Seat
+	var dead *cluster.Replica
 	voters := len(r.Voters())
-	r.Faults.KillWithinChange(rng, func(s *cluster.Seat) {
+	r.Faults.KillWithinChange(rng, func(s *cluster.Replica) {
 		dead = s
 		s.Absent = true
 	})
@@ -61,7 +63,7 @@ func DiesWithinChange(r *Run) {
 
 // restartAbsent starts the members that a scenario has kept down.
 func restartAbsent(r *Run) {
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		s.Absent = s.Gone
 	}
 	r.StartAll()
@@ -69,8 +71,8 @@ func restartAbsent(r *Run) {
 }
 
 // findLearner returns a learner, or nil.
-func findLearner(r *Run) *cluster.Seat {
-	for _, s := range r.Seats {
+func findLearner(r *Run) *cluster.Replica {
+	for _, s := range r.Replicas {
 		if s.Learner && !s.Removed {
 			return s
 		}
@@ -80,47 +82,47 @@ func findLearner(r *Run) *cluster.Seat {
 
 // addLearner adds a learner, unless there is one.
 func addLearner(r *Run) {
-	url := fmt.Sprintf("http://learner%d.simulated:2380", len(r.Seats))
-	member := statemachine.MemberInfo{PeerURLs: []string{url}}
-	changeUntil(r, statemachine.AddLearner, member, func() bool { return findLearner(r) != nil })
+	url := fmt.Sprintf("http://learner%d.simulated:2380", len(r.Replicas))
+	member := logentry.MemberInfo{PeerURLs: []string{url}}
+	changeUntil(r, logentry.AddLearner, member, func() bool { return findLearner(r) != nil })
 }
 
 // addVoter adds a voter, and waits until it has its vote.
 func addVoter(r *Run, peerURLs []string) {
 	want := len(r.Voters()) + 1
-	member := statemachine.MemberInfo{PeerURLs: peerURLs}
-	changeUntil(r, statemachine.AddVoter, member, func() bool { return len(r.Voters()) >= want })
+	member := logentry.MemberInfo{PeerURLs: peerURLs}
+	changeUntil(r, logentry.AddVoter, member, func() bool { return len(r.Voters()) >= want })
 }
 
-func removeMember(r *Run, s *cluster.Seat) {
-	member := statemachine.MemberInfo{ID: uint64(s.Peer.ID)}
-	changeUntil(r, statemachine.Remove, member, func() bool { return s.Removed })
+func removeMember(r *Run, s *cluster.Replica) {
+	member := logentry.MemberInfo{ID: uint64(s.Peer.ID)}
+	changeUntil(r, logentry.Remove, member, func() bool { return s.Removed })
 }
 
 // changeUntil repeats a membership change until it is done. The cluster refuses the duplicates.
 func changeUntil(
-	r *Run, kind statemachine.MemberChangeKind, m statemachine.MemberInfo, done func() bool,
+	r *Run, kind logentry.MemberChangeKind, m logentry.MemberInfo, done func() bool,
 ) {
 	for until := r.World.Now() + client.ServeWithin; r.Failure == nil && !done(); {
 		if r.World.Now() > until {
 			r.Failf("liveness", "the change %v of %+v fails: %s", kind, m, r.Clients.Positions())
 		}
-		requestChange(r, statemachine.MemberChange{Kind: kind, Member: m})
+		requestChange(r, logentry.MemberChange{Kind: kind, Member: m})
 		r.Advance(r.World.Now()+r.Setup.RequestTimeout(), done)
 	}
 }
 
 // requestChange submits a membership change to the leader, if there is one.
-func requestChange(r *Run, change statemachine.MemberChange) {
+func requestChange(r *Run, change logentry.MemberChange) {
 	if l := r.Leader(); l != nil {
-		change.By = statemachine.Itself
+		change.By = statemachine.MemberCaller
 		member := l.Process.Member
-		l.Host.Do(0, world.Fault, func() { member.ChangeMembers(node.Change{MemberChange: change}, func(node.Applied, error) {}) })
+		l.Host.Do(0, world.Fault, func() { member.ChangeMembers(membership.Change{MemberChange: change}, func(core.Applied, error) {}) })
 	}
 }
 
-// WithoutSome stops as many voters as the cluster tolerates. The others must serve.
-func WithoutSome(r *Run) {
+// MinorityDown stops as many voters as the cluster tolerates. The others must serve.
+func MinorityDown(r *Run) {
 	if r.begin(len(r.Voters()) >= 3) {
 		stopMinority(r, r.World.Stream("without some"))
 		restartAbsent(r)
@@ -147,17 +149,17 @@ func UnsafeChanges(r *Run) {
 	rng, c := r.World.Stream("unsafe changes"), r.Clients.Add()
 	r.AllowChanges()
 	addLearner(r)
-	unstarted := r.Seats[len(r.Seats)-1]
+	unstarted := r.Replicas[len(r.Replicas)-1]
 	unstarted.Absent = true
 	stopMinority(r, rng)
 	r.sleep(10 * time.Second) // until the connections to them have timed out
-	c.Move()
+	c.SwitchEndpoint()
 	needed := r.Clients.PickMember(rng)
 	for _, request := range []proto.Message{
 		&pb.MemberPromoteRequest{ID: uint64(unstarted.Peer.ID)},
 		&pb.MemberRemoveRequest{ID: uint64(needed.Peer.ID)},
 	} {
-		answered := !r.Clients.Introduce(c)
+		answered := !r.Clients.LogIn(c)
 		c.Invoke(client.AgreeWithin, request, func(client.Reply) { answered = true })
 		if r.await("a refusal", func() bool { return answered }) &&
 			(needed.Removed || !unstarted.Learner) {
@@ -177,8 +179,8 @@ func Learners(r *Run) {
 	for range 2 {
 		addLearner(r)
 		if len(r.Voters()) == 1 && !r.Setup.Node.PromoteLearners {
-			sole := statemachine.MemberInfo{ID: uint64(r.Voters()[0].Peer.ID)}
-			requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: sole})
+			sole := logentry.MemberInfo{ID: uint64(r.Voters()[0].Peer.ID)}
+			requestChange(r, logentry.MemberChange{Kind: logentry.Remove, Member: sole})
 		}
 		Recover(r, "after a learner was added")
 	}
@@ -193,26 +195,26 @@ func Replaced(r *Run) {
 		return
 	}
 	old.Flags.RepairFromPeers = false
-	refusals := r.Counts.Barred
+	refusals := r.Counts.WipedRefused
 	r.Faults.Empty(old, false)
-	r.await("the wiped member's refusal", func() bool { return r.Counts.Barred > refusals })
+	r.await("the wiped member's refusal", func() bool { return r.Counts.WipedRefused > refusals })
 	old.Crash(false)
 	old.Absent = true
-	i := slices.IndexFunc(r.Members, func(m statemachine.MemberInfo) bool {
+	i := slices.IndexFunc(r.Members, func(m logentry.MemberInfo) bool {
 		return m.ID == uint64(old.Peer.ID)
 	})
-	member := statemachine.MemberInfo{PeerURLs: r.Members[i].PeerURLs}
-	seats := len(r.Seats)
+	member := logentry.MemberInfo{PeerURLs: r.Members[i].PeerURLs}
+	replicas := len(r.Replicas)
 	removeMember(r, old)
-	changeUntil(r, statemachine.AddVoter, member, func() bool { return len(r.Seats) > seats })
+	changeUntil(r, logentry.AddVoter, member, func() bool { return len(r.Replicas) > replicas })
 	if r.Failure != nil {
 		return
 	}
-	added := r.Seats[seats]
+	added := r.Replicas[replicas]
 	added.Absent = true // it must not start on its own host
 	addedIndex := r.Checks.Next - 1
-	lags := func(s *cluster.Seat) bool {
-		return s.Process == nil || r.Checks.Reached(s.Process) < addedIndex
+	lags := func(s *cluster.Replica) bool {
+		return s.Process == nil || r.Checks.AppliedIndex(s.Process) < addedIndex
 	}
 	r.await("the addition", func() bool { return !slices.ContainsFunc(r.Present(), lags) })
 	r.sleep(r.Setup.Ticks(1)) // until the members have published the addition

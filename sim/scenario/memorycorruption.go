@@ -8,11 +8,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -22,7 +24,7 @@ func corruptMemory(r *Run) bool {
 	rng := r.World.Stream("twists")
 	healthy := shuffled(r.Voters(), rng)
 	if r.Setup.Node.CompareInterval == time.Hour || len(healthy) < 3 ||
-		slices.ContainsFunc(healthy, func(s *cluster.Seat) bool {
+		slices.ContainsFunc(healthy, func(s *cluster.Replica) bool {
 			return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
 		}) || !r.begin(true) {
 		return false
@@ -36,7 +38,7 @@ func corruptMemory(r *Run) bool {
 	}
 	// Only received entries are corrupted. A leader receives none, and a candidate may become
 	// leader.
-	mayLead := func(s *cluster.Seat) bool { return s.Process == nil || s.Process.Role != node.Follower }
+	mayLead := func(s *cluster.Replica) bool { return s.Process == nil || s.Process.Role != core.Follower }
 	if !r.AwaitConvergence() ||
 		!awaitStableLeader(r) || slices.ContainsFunc(corrupt, mayLead) {
 		for _, s := range corrupt {
@@ -49,7 +51,7 @@ func corruptMemory(r *Run) bool {
 	}
 	timeout := 3*r.Setup.Node.CompareInterval + 10*r.Setup.ElectionTimeout() + 10*time.Second
 	detected := func() bool {
-		return !slices.ContainsFunc(corrupt, func(s *cluster.Seat) bool { return !s.Absent })
+		return !slices.ContainsFunc(corrupt, func(s *cluster.Replica) bool { return !s.Absent })
 	}
 	writeAndAwaitDetection := func() bool {
 		written := false
@@ -67,14 +69,14 @@ func corruptMemory(r *Run) bool {
 	if !detected() && r.Failure == nil {
 		r.Failf("corruption of a minority is named", "%v after the states of %d members were corrupted, one of them still runs", timeout, n)
 	}
-	r.Counts.Twisted += uint64(n)
+	r.Counts.MemoryCorruptions += uint64(n)
 	Recover(r, "after the states of a minority were corrupted")
 	r.destroyed = true
 	return true
 }
 
 // hasAuditKey reports whether a member has the key that audits write.
-func hasAuditKey(s *cluster.Seat) bool {
+func hasAuditKey(s *cluster.Replica) bool {
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
 	found, err := v.Range(&pb.RangeRequest{Key: []byte(client.AuditKey), KeysOnly: true})
@@ -84,11 +86,11 @@ func hasAuditKey(s *cluster.Seat) bool {
 // corruptReceived simulates faulty memory: it flips a bit in the audit values that a member
 // receives.
 func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte {
-	if p.Seat.WrongFrom == 0 {
+	if p.Replica.WrongFrom == 0 {
 		return payload
 	}
 	i := bytes.Index(payload, []byte("audit "))
-	if i < 0 || node.MessageKind(payload) != "raft" {
+	if i < 0 || wire.MessageKind(payload) != "raft" {
 		return payload
 	}
 	payload = bytes.Clone(payload) // other receivers may share the bytes
@@ -96,21 +98,21 @@ func corruptReceived(p *cluster.Process, _ port.MemberID, payload []byte) []byte
 	return payload
 }
 
-// TwistsOrLoses ends the run with memory corruption in a minority, or with the loss of all members
-// but one.
-func TwistsOrLoses(r *Run) {
+// CorruptsMemoryOrLosesValue ends the run with memory corruption in a minority, or with the loss of
+// all members but one.
+func CorruptsMemoryOrLosesValue(r *Run) {
 	if !corruptMemory(r) {
 		loseAllButOne(r)
 	}
 }
 
-// corruptMemoryExcuse keeps a member down once it has detected its corruption.
-var corruptMemoryExcuse = cluster.Excuse{
-	Why: verdict.CorruptMemory.Name,
-	Applies: func(s *cluster.Seat, err error, starting bool) bool {
-		detected := !starting && errors.Is(err, node.ErrDiffers) && s.WrongFrom > 0
+// corruptMemoryExit keeps a member down once it has detected its corruption.
+var corruptMemoryExit = cluster.AllowedExit{
+	Exemption: verdict.CorruptMemory.Name,
+	Applies: func(s *cluster.Replica, err error, starting bool) bool {
+		detected := !starting && errors.Is(err, integrity.ErrDiffers) && s.WrongFrom > 0
 		s.Absent = s.Absent || detected
 		return detected
 	},
-	Exited: func(*cluster.Seat) {},
+	Exited: func(*cluster.Replica) {},
 }

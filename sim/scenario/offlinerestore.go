@@ -11,17 +11,19 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
-	"github.com/detcd/detcd/node/values"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/values"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // At the end of a run, the offline tools create new clusters from one member's data: from a backup,
@@ -30,15 +32,15 @@ import (
 
 // offlineRestore is the input of the offline tools.
 type offlineRestore struct {
-	config   node.Config
+	config   core.Config
 	disks    node.Ports
 	original *statemachine.View
 	// bump and start are RevisionBump and StartRevision.
 	bump, start int64
 }
 
-// BeginsAnew restores and recovers new clusters offline, and checks their data.
-func BeginsAnew(r *Run) {
+// OfflineRestore restores and recovers new clusters offline, and checks their data.
+func OfflineRestore(r *Run) {
 	rng := r.World.Stream("anew")
 	if !r.begin(r.Setup.Node.Limits.ValuesFrom > 0) {
 		return
@@ -57,7 +59,7 @@ func BeginsAnew(r *Run) {
 	}
 	defer data.Close()
 	_, isMember := data.State.Member(uint64(s.Peer.ID))
-	if r.skipIf(!isMember || data.Whole(false) != nil, verdict.NotReached) {
+	if r.skipIf(!isMember || data.CheckComplete(false) != nil, verdict.NotReached) {
 		return
 	}
 	restore.original = data.State
@@ -69,8 +71,8 @@ func BeginsAnew(r *Run) {
 	}
 	if err != nil {
 		r.Fail(&cluster.Failure{
-			Promise: "a new cluster has all but what it names as lost, with its values in files",
-			Story: fmt.Sprintf("from %s, with a revision bump of %d and a start at %d: %v",
+			Invariant: "a new cluster has all but what it names as lost, with its values in files",
+			Message: fmt.Sprintf("from %s, with a revision bump of %d and a start at %d: %v",
 				s.Name, restore.bump, restore.start, err),
 		})
 	}
@@ -84,12 +86,12 @@ func (r *offlineRestore) checkRestore(rng *prng.Source) error {
 	}
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	cluster := offline.NewCluster{
-		ID: r.config.ClusterID, Members: []node.Peer{{ID: r.config.ID}}, RevisionBump: uint64(r.bump),
+		ID: r.config.ClusterID, Members: []core.Peer{{ID: r.config.ID}}, RevisionBump: uint64(r.bump),
 		StartRevision: r.start,
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	err = offline.WriteBeginning(r.config, to, func(o statemachine.Outside) (*statemachine.Machine, error) {
-		return saved.State(cluster.Beginning(o).Change)
+	err = offline.WriteInitialData(r.config, to, func(o store.External) (*statemachine.Machine, error) {
+		return saved.State(cluster.RestoreHooks(o).Change)
 	})
 	if err == nil {
 		err = r.checkState(to, statemachine.Loss{}, true)
@@ -117,15 +119,15 @@ func (r *offlineRestore) checkRecover(rng *prng.Source) error {
 	}
 	if all := files.List(); len(all) > 0 && rng.Permille(700) {
 		f := all[rng.Intn(len(all))]
-		badFile, maxLost = values.Name(f.Number), len(r.original.Pieces(f.Number))
+		badFile, maxLost = values.Name(f.Number), len(r.original.Extents(f.Number))
 		from.SnapshotDisk = corruptDisk{Disk: from.SnapshotDisk, name: badFile, offset: rng.Between(0, f.Bytes)}
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}
-	opts := offline.Refounding{Cluster: r.config.ClusterID, RevisionBump: r.bump,
+	opts := offline.NewClusterOptions{Cluster: r.config.ClusterID, RevisionBump: r.bump,
 		StartRevision: r.start, DropLost: true}
-	result, err := offline.Refound(r.config, from, opts, to)
+	result, err := offline.RecoverAsNew(r.config, from, opts, to)
 	switch {
-	case badFile != "" && errors.As(err, new(*statemachine.ValueError)) && result.Index == 0:
+	case badFile != "" && errors.As(err, new(*store.ValueError)) && result.Index == 0:
 		err = nil // an entry depends on the value
 	case err == nil && (len(result.Dropped.Values) > maxLost || badFile == "" && result.Dropped.Any()):
 		err = fmt.Errorf("at most %d values are damaged, but it reports that %v",
@@ -146,7 +148,7 @@ func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 		return err
 	}
 	defer data.Close()
-	if err := errors.Join(data.Whole(false), data.Check()); err != nil {
+	if err := errors.Join(data.CheckComplete(false), data.Check()); err != nil {
 		return err
 	}
 	want, err := liveKeys(r.original)
@@ -194,7 +196,7 @@ func (r *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wa
 	if err != nil {
 		return err
 	}
-	outside := statemachine.Outside{From: r.config.Limits.ValuesFrom, Files: files}
+	outside := store.External{From: r.config.Limits.ValuesFrom, Files: files}
 	machine, _, err := snapshot.LoadWith(d, wal.SnapshotMark{Index: index, Term: term}, format.Newest, outside)
 	if err == nil && wantValueFiles && machine.ValuesInMemory() > 0 {
 		err = fmt.Errorf("its snapshot has %d bytes of large values inline", machine.ValuesInMemory())

@@ -22,13 +22,13 @@ const (
 	peerURLUpdateTimeout = 30 * time.Second
 )
 
-// Travels checks peer connectivity after the faults. Members that can dial each other in only one
-// direction must elect a leader. New peer URLs must not stop the cluster, even before members
-// listen there.
-func Travels(r *Run) {
-	w := r.Faults.Ways
-	if r.begin(w != nil && r.Setup.Turnover == 0 && r.Counts.Added+r.Counts.Removed == 0 &&
-		len(r.Seats) > 1) {
+// PeerConnectivity checks peer connectivity after the faults. Members that can dial each other in
+// only one direction must elect a leader. New peer URLs must not stop the cluster, even before
+// members listen there.
+func PeerConnectivity(r *Run) {
+	w := r.Faults.Routes
+	if r.begin(w != nil && r.Setup.MembershipChangeInterval == 0 && r.Counts.Added+r.Counts.Removed == 0 &&
+		len(r.Replicas) > 1) {
 		restartWithOneWayDials(r)
 		w.OpenAll()
 		relocate(r)
@@ -38,32 +38,32 @@ func Travels(r *Run) {
 // restartWithOneWayDials restarts all members while each pair can dial in only one direction. At
 // first a minority may be unreachable.
 func restartWithOneWayDials(r *Run) {
-	w := r.Faults.Ways
-	all := shuffled(r.Present(), w.Chance)
-	unreachable := all[:w.Chance.Intn((len(all)+1)/2)]
+	w := r.Faults.Routes
+	all := shuffled(r.Present(), w.Rand)
+	unreachable := all[:w.Rand.Intn((len(all)+1)/2)]
 	w.OpenAll()
-	type link struct{ from, to *cluster.Seat }
+	type link struct{ from, to *cluster.Replica }
 	var openLater []link
 	for i, a := range all {
 		for j, b := range all[:i] {
 			from, to := a, b
-			if w.Chance.Permille(500) {
+			if w.Rand.Permille(500) {
 				from, to = b, a
 			}
-			w.Turn(from, to, fault.Shut[w.Chance.Intn(len(fault.Shut))])
+			w.SetRoute(from, to, fault.BlockingStates[w.Rand.Intn(len(fault.BlockingStates))])
 			if j < len(unreachable) {
-				w.Turn(to, from, fault.Shut[w.Chance.Intn(len(fault.Shut))])
+				w.SetRoute(to, from, fault.BlockingStates[w.Rand.Intn(len(fault.BlockingStates))])
 				openLater = append(openLater, link{to, from})
 			}
 		}
 	}
-	flood := w.Chance.Permille(300)
-	pause := w.Chance.Duration(time.Millisecond, 15*time.Millisecond)
-	for _, s := range r.Seats {
+	flood := w.Rand.Permille(300)
+	pause := w.Rand.Duration(time.Millisecond, 15*time.Millisecond)
+	for _, s := range r.Replicas {
 		s.Restart(false)
 		r.After(time.Second, func() {
 			if flood {
-				w.Crowd(s, 2000, pause)
+				w.FloodPeerPort(s, 2000, pause)
 			}
 		})
 	}
@@ -73,7 +73,7 @@ func restartWithOneWayDials(r *Run) {
 		return
 	}
 	for _, l := range openLater {
-		w.Turn(l.from, l.to, world.Open)
+		w.SetRoute(l.from, l.to, world.Open)
 	}
 	Recover(r, "while each pair of members can dial in only one direction")
 }
@@ -81,21 +81,21 @@ func restartWithOneWayDials(r *Run) {
 // relocate updates all members' peer URLs, and only then moves the members there. Sometimes the
 // URLs are wrong, and the operator reverts them.
 func relocate(r *Run) {
-	w := r.Faults.Ways
+	w := r.Faults.Routes
 	r.sleep(electionDeadline / 4) // until failed dials have been retried
-	useWrongURLs := w.Chance.Permille(500)
-	urls := make([]string, len(r.Seats))
-	for i, s := range r.Seats {
+	useWrongURLs := w.Rand.Permille(500)
+	urls := make([]string, len(r.Replicas))
+	for i, s := range r.Replicas {
 		urls[i] = w.Address(s)
 		if useWrongURLs {
 			urls[i] = fmt.Sprintf("%s%d.simulated:2380", fault.WrongAddress, i)
 		}
 		w.Whose[urls[i]] = nil // no member listens there yet
-		w.Mislead(urls[i])
+		w.Misroute(urls[i])
 		mustUpdatePeerURLs(r, s, []string{urls[i]})
 	}
 	Recover(r, "while no member listens at the new peer URLs")
-	for i, s := range r.Seats {
+	for i, s := range r.Replicas {
 		if r.Failure != nil {
 			return
 		}
@@ -105,7 +105,7 @@ func relocate(r *Run) {
 		}
 		r.Story.Highlight("%s moves to %s", s.Name, urls[i])
 		for _, url := range s.Peer.PeerURLs {
-			w.Net.Lead(url, nil)
+			w.Net.Resolve(url, nil)
 		}
 		s.Peer.PeerURLs = []string{urls[i]}
 		w.Place(s)
@@ -115,8 +115,8 @@ func relocate(r *Run) {
 }
 
 // mustUpdatePeerURLs updates a member's peer URLs, or fails the run.
-func mustUpdatePeerURLs(r *Run, s *cluster.Seat, urls []string) {
-	w := r.Faults.Ways
+func mustUpdatePeerURLs(r *Run, s *cluster.Replica, urls []string) {
+	w := r.Faults.Routes
 	if r.Failure != nil {
 		return
 	}

@@ -7,19 +7,20 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // pastSamples is the number of points of each kind that are restored per member.
 const pastSamples = 12
 
-// PastLeads checks point-in-time recovery from each member's retained WAL and snapshots.
-func PastLeads(r *Run) {
-	if !r.begin(r.Setup.Node.RetainLog != (node.Retained{})) {
+// PointInTime checks point-in-time recovery from each member's retained WAL and snapshots.
+func PointInTime(r *Run) {
+	if !r.begin(r.Setup.Node.RetainLog != (core.Retained{})) {
 		return
 	}
 	rng := r.World.Stream("winding back")
@@ -30,28 +31,28 @@ func PastLeads(r *Run) {
 			if last == 0 || r.Failure != nil {
 				break
 			}
-			checkStateAt(r, s, p, offline.Moment{Index: 1 + rng.Below(last)})
-			checkStateAt(r, s, p, offline.Moment{Time: cluster.CalendarBegins.Add(rng.Duration(0, r.World.Now()))})
-			checkStateAt(r, s, p, offline.Moment{Revision: 1 + int64(rng.Below(last))})
+			checkStateAt(r, s, p, offline.RecoveryTarget{Index: 1 + rng.Below(last)})
+			checkStateAt(r, s, p, offline.RecoveryTarget{Time: cluster.CalendarStart.Add(rng.Duration(0, r.World.Now()))})
+			checkStateAt(r, s, p, offline.RecoveryTarget{Revision: 1 + int64(rng.Below(last))})
 		}
 	}
 }
 
 // checkStateAt rebuilds a member's state at a point, and compares it with the cluster's.
-func checkStateAt(r *Run, s *cluster.Seat, p node.Ports, at offline.Moment) {
+func checkStateAt(r *Run, s *cluster.Replica, p node.Ports, at offline.RecoveryTarget) {
 	failf := func(format string, args ...any) {
-		r.Failf("a state is wound back to what it was", "%s, to %v: %s", s.Name, at, fmt.Sprintf(format, args...))
+		r.Failf("point-in-time recovery restores the earlier state", "%s, to %v: %s", s.Name, at, fmt.Sprintf(format, args...))
 	}
-	machine, err := offline.StateAt(node.Config{}, p, at)
+	machine, err := offline.StateAt(core.Config{}, p, at)
 	if err != nil {
 		if reason := retentionReason(r, s, p.SnapshotDisk, at); reason != "" {
 			failf("%v; but %s", err, reason)
-		} else if !errors.Is(err, offline.ErrNoMoment) {
+		} else if !errors.Is(err, offline.ErrTargetNotCovered) {
 			failf("%v", err)
 		}
 		return
 	}
-	r.Counts.WoundBack++
+	r.Counts.PointInTimeRecoveries++
 	if !verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
 		verdict.WrongClock) {
 		verdict.PointInTime.Pass(&r.Counts)
@@ -78,7 +79,7 @@ func timeMismatch(r *Run, index, last uint64, t time.Time) string {
 }
 
 func appliedAt(r *Run, index uint64) time.Time {
-	return cluster.CalendarBegins.Add(time.Duration(r.Checks.First[index-1].Time))
+	return cluster.CalendarStart.Add(time.Duration(r.Checks.First[index-1].Time))
 }
 
 // entryTooLate returns a reason if an entry is not part of the state at t.
@@ -103,7 +104,7 @@ func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
 }
 
 // retentionReason explains why a member must be able to restore a point, or returns "".
-func retentionReason(r *Run, s *cluster.Seat, d port.Disk, at offline.Moment) string {
+func retentionReason(r *Run, s *cluster.Replica, d port.Disk, at offline.RecoveryTarget) string {
 	retention := r.Setup.Node.RetainLog.For
 	gap := at.Index <= s.Installed || s.FoundDamage || s.Host.Disk("snap").WasFilled()
 	if retention == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {

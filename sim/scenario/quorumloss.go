@@ -11,12 +11,12 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Some runs end with quorum loss: all members but one are lost while clients write. The operator
@@ -26,7 +26,7 @@ import (
 // loseAllButOne plays that disaster.
 func loseAllButOne(r *Run) {
 	rng := r.World.Stream("last ones")
-	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastOnes == 0) || !r.AwaitConvergence() {
+	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastMemberRecoveries == 0) || !r.AwaitConvergence() {
 		return
 	}
 	var history uint64
@@ -39,7 +39,7 @@ func loseAllButOne(r *Run) {
 		return
 	}
 	r.Story.Highlight("quorum loss: all members but one are lost for good")
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		s.Crash(rng.Permille(700))
 		s.StartPlanned = true
 	}
@@ -58,7 +58,7 @@ func loseAllButOne(r *Run) {
 // recoverFromSurvivor starts a stopped member as the only one, by --force-new-cluster or `detcdutl
 // recover`. It tries preferred first, unless that is nil. history is the old cluster history's id.
 // It returns the member, or nil if the run has failed.
-func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, history uint64) *cluster.Seat {
+func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Replica, history uint64) *cluster.Replica {
 	survivor := pickSurvivor(r, rng, preferred)
 	force := rng.Permille(500)
 	if survivor == nil {
@@ -73,7 +73,7 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, hist
 	if survivor == nil {
 		return nil
 	}
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		if s != survivor {
 			s.Gone = true
 			s.Absent = true
@@ -82,8 +82,8 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat, hist
 	survivor.Removed = false
 	survivor.Learner = false
 	survivor.Flags.ForceNewCluster = force
-	r.Checks.Changes = replicas.Changes{} // the operator abandons the other members
-	r.Counts.LastOnes++
+	r.Checks.Changes = replicas.MembershipChanges{} // the operator abandons the other members
+	r.Counts.LastMemberRecoveries++
 	r.On.Started.Add(func(*cluster.Process) { recordTerm(r, survivor) })
 	survivor.Start(true)
 	if p := survivor.Process; force && p != nil && history != 0 && p.Member.Status().HistoryID == history {
@@ -96,7 +96,7 @@ const invariantFlagConsumed = "a flag that has done its work does nothing more"
 
 // checkForceFlagConsumed adds a member, and restarts the survivor with --force-new-cluster still
 // set.
-func checkForceFlagConsumed(r *Run, survivor *cluster.Seat) {
+func checkForceFlagConsumed(r *Run, survivor *cluster.Replica) {
 	addLearner(r)
 	survivor.Restart(false)
 	Recover(r, "with --force-new-cluster still set")
@@ -126,7 +126,7 @@ func startWriters(r *Run, rng *prng.Source) *writerGroup {
 }
 
 // add starts a writer at the given member. It moves to another after a failure.
-func (w *writerGroup) add(member *cluster.Seat) {
+func (w *writerGroup) add(member *cluster.Replica) {
 	c := w.run.Clients.Add()
 	c.At = member
 	w.active++
@@ -137,7 +137,7 @@ func (w *writerGroup) add(member *cluster.Seat) {
 			return
 		}
 		if !ok {
-			c.Move()
+			c.SwitchEndpoint()
 		}
 		w.run.World.After(w.rng.Duration(0, 20*time.Millisecond), world.Client, func() {
 			c.Audits++
@@ -150,7 +150,7 @@ func (w *writerGroup) add(member *cluster.Seat) {
 // divergeLeader isolates the leader in some runs, and gives it many entries that are never
 // committed, while the others commit a few. The longest log is then not the most up-to-date. It
 // returns that leader, or nil.
-func (w *writerGroup) divergeLeader() *cluster.Seat {
+func (w *writerGroup) divergeLeader() *cluster.Replica {
 	r, l := w.run, w.run.Leader()
 	if !w.rng.Permille(400) || l == nil || len(r.Voters()) < 3 {
 		return nil
@@ -167,23 +167,23 @@ func (w *writerGroup) divergeLeader() *cluster.Seat {
 }
 
 // pickSurvivor returns a member that has all committed entries, or nil. It tries preferred first.
-func pickSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat) *cluster.Seat {
+func pickSurvivor(r *Run, rng *prng.Source, preferred *cluster.Replica) *cluster.Replica {
 	committed := wal.LogEnd{Index: r.Checks.Next - 1, Term: r.Checks.Last}
 	// Two followers can commit an entry that their leader has neither written nor applied.
-	if end := r.Checks.CommittedEnd(); end.Later(committed) {
+	if end := r.Checks.CommittedEnd(); end.After(committed) {
 		committed = end
 	}
-	n := rng.Intn(len(r.Seats))
+	n := rng.Intn(len(r.Replicas))
 	if preferred != nil {
-		n = slices.Index(r.Seats, preferred)
+		n = slices.Index(r.Replicas, preferred)
 	}
-	for i := range r.Seats {
-		s := r.Seats[(n+i)%len(r.Seats)]
+	for i := range r.Replicas {
+		s := r.Replicas[(n+i)%len(r.Replicas)]
 		if s.Absent || s.Removed {
 			continue
 		}
 		summary, err := wal.Verify(s.Host.Disk("wal").Durable())
-		if err == nil && !committed.Later(summary.End()) {
+		if err == nil && !committed.After(summary.End()) {
 			return s
 		}
 	}
@@ -191,34 +191,34 @@ func pickSurvivor(r *Run, rng *prng.Source, preferred *cluster.Seat) *cluster.Se
 }
 
 // recordTerm records the term in a member's WAL, which no hook reports.
-func recordTerm(r *Run, s *cluster.Seat) {
+func recordTerm(r *Run, s *cluster.Replica) {
 	if summary, err := wal.Verify(s.Host.Disk("wal").Durable()); err == nil {
-		r.Checks.Headers.Reached(summary.Term, false)
+		r.Checks.Headers.ObserveTerm(summary.Term, false)
 	}
 }
 
 // recoverOffline creates a cluster from the latest data, as `detcdutl recover` does, and returns
 // its member.
-func recoverOffline(r *Run, first *cluster.Seat, rng *prng.Source) *cluster.Seat {
+func recoverOffline(r *Run, first *cluster.Replica, rng *prng.Source) *cluster.Replica {
 	id := rng.Uint64() | 1
-	survivor := runOnLatest(r, first, func(s *cluster.Seat, others []string) error {
+	survivor := runOnLatest(r, first, func(s *cluster.Replica, others []string) error {
 		dir, err := s.OpenDir(false)
 		if err != nil {
 			return err
 		}
-		if identity, _, _ := boot.IdentityIn(s.Host.Tree(), s.Flags.DataDir); identity.Cluster == id {
+		if identity, _, _ := boot.ReadIdentity(s.Host.Tree(), s.Flags.DataDir); identity.Cluster == id {
 			others = nil // it had finished before the power loss
 		}
-		opts := boot.Recovery{Refounding: offline.Refounding{Cluster: id}, Others: others,
-			WALDir: s.Flags.WALDir, Logger: s.Logger(), Means: offline.Means{Observer: s.Observer()}}
-		opts.Means.SegmentBytes = r.Setup.Node.SegmentBytes
+		opts := boot.Recovery{NewClusterOptions: offline.NewClusterOptions{Cluster: id}, Others: others,
+			WALDir: s.Flags.WALDir, Logger: s.Logger(), Resources: offline.Resources{Observer: s.Observer()}}
+		opts.Resources.SegmentBytes = r.Setup.Node.SegmentBytes
 		result, err := boot.Recover(s.Host.Tree(), dir, opts)
 		if err == nil {
 			r.Story.Say("%s bootstraps cluster %x, with the entries up to %d", s.Name, id, result.Index)
-			r.Rosters.Refounded(result.Index)
+			r.Memberships.ForcedNewCluster(result.Index)
 		}
 		return err
 	})
-	r.Setup.Node.ClusterID, r.Checks.Headers.Cluster, r.Clients.Refounded = id, id, r.Now()
+	r.Setup.Node.ClusterID, r.Checks.Headers.Cluster, r.Clients.NewClusterAt = id, id, r.Now()
 	return survivor
 }

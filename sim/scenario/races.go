@@ -7,9 +7,9 @@ import (
 
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/verdict"
 )
 
 // The scenarios of this file stage coincidences that random clients hardly ever produce. The checks
@@ -27,7 +27,7 @@ func (r *Run) QueuedRenewals() {
 	s := r.Clients.AddSession("queued renewer", client.SessionIDs+len(r.Clients.Sessions))
 	s.Client.At = leader
 	s.Calls.At = follower
-	s.Calls.MinPatience = 3 * r.Setup.RequestTimeout()
+	s.Calls.MinTimeout = 3 * r.Setup.RequestTimeout()
 	var held []*leases.Record
 	for ttl := range int64(3) { // a response for another lease has another TTL
 		s.Grant(&pb.LeaseGrantRequest{TTL: 600 + ttl}, func(ok bool) {
@@ -49,7 +49,7 @@ func (r *Run) QueuedRenewals() {
 	ticks := int(r.Setup.RequestTimeout()/r.Setup.Ticks(1)) + 1
 	for i := range ticks {
 		pending++
-		s.RenewOnce(held[i%len(held)], func(*leases.Answer) { pending-- })
+		s.RenewOnce(held[i%len(held)], func(*leases.TTLCall) { pending-- })
 		r.sleep(r.Setup.Ticks(1))
 	}
 	follower.Isolate(false)
@@ -94,7 +94,7 @@ func (r *Run) RevokedWatch() {
 	r.await("a watch", func() bool { return responses > 0 || !open() })
 	before := authRevision(visitor.At)
 	r.On.TurnEnded.Add(func(p *cluster.Process) bool {
-		if before != 0 && p.Seat == visitor.At && authRevision(p.Seat) != before && open() {
+		if before != 0 && p.Replica == visitor.At && authRevision(p.Replica) != before && open() {
 			before = 0
 			watcher.Create(&pb.WatchCreateRequest{Key: kept}, nil)
 		}
@@ -107,7 +107,7 @@ func (r *Run) RevokedWatch() {
 }
 
 // authRevision returns a running member's revision of users and roles, or 0 without authentication.
-func authRevision(s *cluster.Seat) uint64 {
+func authRevision(s *cluster.Replica) uint64 {
 	if s == nil || s.Process == nil {
 		return 0
 	}

@@ -9,13 +9,13 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/verdict"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -24,8 +24,8 @@ import (
 // formatUpgraded reports whether the data format is the newest that all members read. If a member
 // is absent, the upgrade may stay pending, as that member's build is unknown.
 func formatUpgraded(r *Run) bool {
-	absent := slices.ContainsFunc(r.Seats,
-		func(s *cluster.Seat) bool { return s.Absent && !s.Removed })
+	absent := slices.ContainsFunc(r.Replicas,
+		func(s *cluster.Replica) bool { return s.Absent && !s.Removed })
 	present, to := r.Present(), format.Newest
 	for _, s := range present {
 		if s.Reads != 0 {
@@ -73,11 +73,11 @@ func Recover(r *Run, when string) {
 		ok = converge()
 	}
 	if !ok {
-		if !actor.Relieved(r.Cluster) {
+		if !actor.AlarmsCleared(r.Cluster) {
 			r.Failf("an alarm never outlives its cause", "%s: there is free space, but the NOSPACE alarm is still active after %v", when, client.AgreeWithin)
 			return
 		}
-		r.Fail(&cluster.Failure{Promise: "liveness", Story: fmt.Sprintf("%s: the members do not converge within %v: %s",
+		r.Fail(&cluster.Failure{Invariant: "liveness", Message: fmt.Sprintf("%s: the members do not converge within %v: %s",
 			when, client.AgreeWithin, r.Clients.Positions()), Subject: r.Clients.Waiting()})
 		return
 	}
@@ -102,7 +102,7 @@ func Repair(r *Run, when string) {
 
 // audit starts an audit client: it writes client.AuditKey and then reads it through one member,
 // retrying until both succeed.
-func audit(r *Run, s *cluster.Seat, served func()) {
+func audit(r *Run, s *cluster.Replica, served func()) {
 	c := r.Clients.Add()
 	c.At = s
 	key := []byte(client.AuditKey)
@@ -116,7 +116,7 @@ func audit(r *Run, s *cluster.Seat, served func()) {
 		case ok:
 			wrote = true
 		}
-		r.World.After(c.Chance.Duration(0, 300*time.Millisecond), world.Client, func() {
+		r.World.After(c.Rand.Duration(0, 300*time.Millisecond), world.Client, func() {
 			if wrote {
 				c.Send(&pb.RangeRequest{Key: key}, "a")
 				return
@@ -132,7 +132,7 @@ func audit(r *Run, s *cluster.Seat, served func()) {
 // converged reports whether nothing is in flight, and all members have applied and fsynced the same
 // entries.
 func converged(r *Run) bool {
-	if !formatUpgraded(r) || !removedMembersExited(r) || !learnersPromoted(r) || !actor.Relieved(r.Cluster) {
+	if !formatUpgraded(r) || !removedMembersExited(r) || !learnersPromoted(r) || !actor.AlarmsCleared(r.Cluster) {
 		return false
 	}
 	var first uint64
@@ -176,7 +176,7 @@ func compareStates(r *Run, when string) {
 		r.Violated(r.Checks.Durability.Recovered(uint64(s.Peer.ID), st.Committed))
 		// Views may be pinned by a local snapshot, a transfer to each peer, a scrub, and two
 		// compaction hashes, one running and one queued.
-		if limit := len(r.Seats) + 3; st.PinnedViews > limit {
+		if limit := len(r.Replicas) + 3; st.PinnedViews > limit {
 			r.Failf("views are released", "%s: %s holds %d views, the oldest of entry %d; at most %d are in use",
 				when, s.Name, st.PinnedViews, st.OldestView, limit)
 			return
@@ -223,12 +223,12 @@ func LosesPower(r *Run) {
 	}
 	rng := r.World.Stream("damage at rest")
 	if s := r.Clients.PickMember(rng); rng.Permille(200) && r.Clients.Damage.MayDamage(s) {
-		r.sleep(fault.RestAfter(r.Cluster) + time.Second)
-		fault.Damage(s, &fault.Harm{Kind: fault.FlipLast, Chance: rng}, true)
+		r.sleep(fault.IdleAfter(r.Cluster) + time.Second)
+		fault.Damage(s, &fault.PendingDamage{Kind: fault.FlipLast, Rand: rng}, true)
 		Repair(r, "after a member was damaged at rest")
 	}
 	r.Story.Highlight("all members lose power at once")
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		s.Restart(true)
 	}
 	Recover(r, "after all members lost power")
@@ -236,25 +236,25 @@ func LosesPower(r *Run) {
 
 // isStranded reports whether a removed member cannot learn of its removal, as all its known peers
 // are removed too.
-func isStranded(s *cluster.Seat) bool {
+func isStranded(s *cluster.Replica) bool {
 	if s.Process == nil {
 		return false
 	}
 	v := s.Process.Member.AcquireView()
 	defer v.Release()
-	for _, o := range s.Cluster.Seats {
+	for _, o := range s.Cluster.Replicas {
 		if _, known := v.Member(uint64(o.Peer.ID)); known && !o.Removed {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(s.Joins, func(p node.Peer) bool {
-		return slices.ContainsFunc(s.Cluster.Seats, func(o *cluster.Seat) bool { return o.Peer.ID == p.ID && !o.Removed })
+	return !slices.ContainsFunc(s.Joins, func(p core.Peer) bool {
+		return slices.ContainsFunc(s.Cluster.Replicas, func(o *cluster.Replica) bool { return o.Peer.ID == p.ID && !o.Removed })
 	})
 }
 
 // removedMembersExited reports whether every removed member has exited, or is stranded.
 func removedMembersExited(r *Run) bool {
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		if s.Removed && !s.Gone && !verdict.Stranded.If(&r.Counts, isStranded(s)) {
 			return false
 		}
@@ -264,7 +264,7 @@ func removedMembersExited(r *Run) bool {
 
 // learnersPromoted reports whether no learner awaits automatic promotion.
 func learnersPromoted(r *Run) bool {
-	return !r.Setup.Node.PromoteLearners || !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return s.Learner })
+	return !r.Setup.Node.PromoteLearners || !slices.ContainsFunc(r.Present(), func(s *cluster.Replica) bool { return s.Learner })
 }
 
 // valueRepairTimeout is how soon after the last fault a damaged value must be repaired. Peers are
@@ -274,7 +274,7 @@ const valueRepairTimeout = 30 * time.Second
 // awaitValueRepair reads all values on all members, as a scrub does, until peers have repaired the
 // damaged ones.
 func awaitValueRepair(r *Run, when string) {
-	if !slices.ContainsFunc(r.Present(), func(s *cluster.Seat) bool { return len(check.ValueFiles(s)) > 0 }) {
+	if !slices.ContainsFunc(r.Present(), func(s *cluster.Replica) bool { return len(check.ValueFiles(s)) > 0 }) {
 		return
 	}
 	for until := r.World.Now() + valueRepairTimeout; r.Failure == nil; r.sleep(time.Second) {
@@ -297,7 +297,7 @@ func awaitHistorySpill(r *Run, when string) {
 	limit := r.Setup.Node.Limits.HistoryBytes
 	for until := r.World.Now() + historySpillTimeout; limit > 0 && r.Failure == nil; {
 		present := r.Present()
-		i := slices.IndexFunc(present, func(s *cluster.Seat) bool {
+		i := slices.IndexFunc(present, func(s *cluster.Replica) bool {
 			v := s.Process.Member.AcquireView()
 			defer v.Release()
 			return v.Format() >= format.ValueFiles && s.Process.Member.History() > limit
@@ -315,7 +315,7 @@ func awaitHistorySpill(r *Run, when string) {
 }
 
 // findUnreadableValue returns a member that cannot read one of its values, and the error.
-func findUnreadableValue(r *Run) (member *cluster.Seat, readErr error) {
+func findUnreadableValue(r *Run) (member *cluster.Replica, readErr error) {
 	for _, s := range r.Present() {
 		v := s.Process.Member.AcquireView()
 		v.CheckValues(0, math.MaxInt64) // reports all damage to the member

@@ -9,7 +9,7 @@ import (
 
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // RemovedUnderLoad removes a follower at which a client writes, while the leader's messages to it
@@ -25,8 +25,8 @@ func RemovedUnderLoad(r *Run) {
 	s := followers(r, r.World.Stream("removed under load"))[0]
 	writeUntilRefused(r, s)
 	cut := r.Effects.Cut(r.Leader().Host, s.Host)
-	member := statemachine.MemberInfo{ID: uint64(s.Peer.ID)}
-	requestChange(r, statemachine.MemberChange{Kind: statemachine.Remove, Member: member})
+	member := logentry.MemberInfo{ID: uint64(s.Peer.ID)}
+	requestChange(r, logentry.MemberChange{Kind: logentry.Remove, Member: member})
 	r.Advance(r.World.Now()+r.Setup.Ticks(2), func() bool { return s.Removed })
 	cut.Release()
 	removeMember(r, s)
@@ -34,7 +34,7 @@ func RemovedUnderLoad(r *Run) {
 	Recover(r, "after a follower was removed under load")
 }
 
-func writeUntilRefused(r *Run, s *cluster.Seat) {
+func writeUntilRefused(r *Run, s *cluster.Replica) {
 	c := r.Clients.Add()
 	c.At = s
 	op := -1

@@ -15,16 +15,16 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Run is a simulated cluster with its checks, clients and faults.
@@ -54,13 +54,13 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r.Checks = check.New(r.Cluster)
 	r.Clients = client.New(r.Checks)
 	r.Actors, r.Faults = actor.New(r.Clients), fault.New(r.Clients)
-	r.Excuses = append(r.Excuses, corruptMemoryExcuse, damagedSurvivorExcuse)
+	r.AllowedExits = append(r.AllowedExits, corruptMemoryExit, damagedSurvivorExit)
 	r.On.Receiving.Add(corruptReceived)
 	r.On.Elected.Add(func(*cluster.Process) { r.electedAt = r.World.Now() })
 	if s.Backups {
 		r.On.TurnEnded.Add(recordLeading)
 	}
-	r.AddSeats()
+	r.AddReplicas()
 	return r
 }
 
@@ -94,8 +94,8 @@ func (r *Run) sleep(d time.Duration) { r.Advance(r.World.Now()+d, nil) }
 // await waits for a condition that a healthy cluster must reach, and fails the run on timeout.
 func (r *Run) await(description string, done func() bool) bool {
 	if !r.Advance(r.World.Now()+client.ServeWithin, done) {
-		r.Fail(&cluster.Failure{Promise: "liveness", Subject: r.Clients.Waiting(),
-			Story: fmt.Sprintf("waited %v for %s: %s",
+		r.Fail(&cluster.Failure{Invariant: "liveness", Subject: r.Clients.Waiting(),
+			Message: fmt.Sprintf("waited %v for %s: %s",
 				client.ServeWithin, description, r.Clients.Positions())})
 	}
 	return r.Failure == nil
@@ -128,9 +128,9 @@ func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
 	for deadline := r.World.Now() + client.ServeWithin; ; r.sleep(r.Setup.Ticks(1)) {
 		op := r.request(c, m, group)
 		busy := errors.Is(rpctypes.Error(op.Err), rpctypes.ErrTooManyRequests)
-		retry := busy || client.OfIdentity(op.Err) || errors.Is(op.Err, node.ErrElsewhere)
+		retry := busy || client.OfIdentity(op.Err) || errors.Is(op.Err, core.ErrNotProposable)
 		if r.Failure != nil || !retry {
-			return op.Outcome == linearizability.Answered
+			return op.Outcome == linearizability.Succeeded
 		}
 		if r.World.Now() > deadline {
 			r.Failf("liveness", "%s has refused a request for %v: %v", c.At, client.ServeWithin, op.Err)
@@ -139,16 +139,16 @@ func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
 }
 
 // shuffled returns members in a random order.
-func shuffled(seats []*cluster.Seat, rng *prng.Source) []*cluster.Seat {
-	rng.Shuffle(len(seats), func(i, j int) { seats[i], seats[j] = seats[j], seats[i] })
-	return seats
+func shuffled(replicas []*cluster.Replica, rng *prng.Source) []*cluster.Replica {
+	rng.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
+	return replicas
 }
 
 // followers returns the voters other than the leader, in a random order.
-func followers(r *Run, rng *prng.Source) []*cluster.Seat {
-	leads := func(s *cluster.Seat) bool { return s == r.Leader() }
+func followers(r *Run, rng *prng.Source) []*cluster.Replica {
+	leads := func(s *cluster.Replica) bool { return s == r.Leader() }
 	return slices.DeleteFunc(shuffled(r.Voters(), rng), leads)
 }
 
 // unpublished reports whether a member is not ready for clients yet.
-func unpublished(s *cluster.Seat) bool { return s.Process == nil || s.Process.Published == 0 }
+func unpublished(s *cluster.Replica) bool { return s.Process == nil || s.Process.Published == 0 }

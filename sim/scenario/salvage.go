@@ -6,9 +6,10 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // At the end of a run, one byte of a member's WAL is corrupted, and its cluster is lost.
@@ -94,7 +95,7 @@ func Salvage(r *Run) {
 	failf := func(format string, args ...any) {
 		r.Failf("what is intact of a damaged log is a state that there was", "%s, whose %s is bad at offset %d: %s", s.Name, bad.name, bad.offset, fmt.Sprintf(format, args...))
 	}
-	salvaged, err := offline.ReadIntact(node.Config{}, node.Ports{WALDisk: bad, SnapshotDisk: s.Host.Disk("snap").Durable()})
+	salvaged, err := offline.ReadIntact(core.Config{}, node.Ports{WALDisk: bad, SnapshotDisk: s.Host.Disk("snap").Durable()})
 	switch {
 	case errors.Is(err, offline.ErrNothingLeft) && summary.Snapshot.Index == 0:
 		return // the damage is at the start of the WAL

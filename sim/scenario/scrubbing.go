@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Scrub damages the disks of a minority, and waits until the scrubber has repaired them.
@@ -22,7 +22,7 @@ func Scrub(r *Run) {
 	}
 	present := shuffled(r.Present(), rng)
 	targets := present[:max(1, (len(present)-1)/2)]
-	r.sleep(fault.RestAfter(r.Cluster)) // until the idle members have finished writing
+	r.sleep(fault.IdleAfter(r.Cluster)) // until the idle members have finished writing
 	r.Story.Highlight("a minority's disks are corrupted: the scrubber must repair them")
 	r.Counts.Scrubs++
 	allDamaged, valueRNG := true, r.World.Stream("scrubs of values")
@@ -32,7 +32,7 @@ func Scrub(r *Run) {
 			allDamaged = false
 		}
 		if len(present) > 1 && valueRNG.Permille(600) {
-			fault.HurtValue(s, valueRNG)
+			fault.DamageValue(s, valueRNG)
 		}
 	}
 	if !allDamaged { // a misdirected write needs a write
@@ -40,21 +40,21 @@ func Scrub(r *Run) {
 		audit(r, r.Clients.PickMember(rng), func() { r.Clients.Quiet = true })
 	}
 	timeout := scrubTimeout(r, targets)
-	damaged := func(s *cluster.Seat) bool {
+	damaged := func(s *cluster.Replica) bool {
 		return needsRepair(s) || s.Host.Disk("wal").Misdirects("wal-")
 	}
 	r.await("a write while disks are damaged", func() bool { return r.Clients.Quiet })
 	r.Advance(r.World.Now()+timeout, func() bool { return !slices.ContainsFunc(targets, damaged) })
 	if i := slices.IndexFunc(targets, damaged); i >= 0 {
 		s := targets[i]
-		r.Failf("damage at rest is found and mended", "after %v, %s still has damage: WAL %v, others %v",
+		r.Failf("damage at rest is found and repaired", "after %v, %s still has damage: WAL %v, others %v",
 			timeout, s.Name, s.Host.Disk("wal").Defects(), s.Host.Disk("snap").Defects())
 	}
 }
 
 // needsRepair reports whether a member's disks have damage that matters. Value files are not
 // rewritten: their damaged values must move elsewhere.
-func needsRepair(s *cluster.Seat) bool {
+func needsRepair(s *cluster.Replica) bool {
 	var valueDefects []world.Defect
 	for _, name := range cluster.DiskNames {
 		for _, d := range s.Host.Disk(name).Defects() {
@@ -98,7 +98,7 @@ func isLostSettleMark(log *world.Disk, d world.Defect) bool {
 
 // damageAtRest damages a member's WAL or snapshot at one offset. It returns false if it misdirects
 // the next WAL write instead.
-func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
+func damageAtRest(s *cluster.Replica, rng *prng.Source) (done bool) {
 	log, snap := s.Host.Disk("wal"), s.Host.Disk("snap")
 	bit, unreadable, mode := byte(1)<<rng.Intn(8), rng.Permille(400), rng.Intn(4)
 	disk, file, off := log, "", int64(0)
@@ -134,20 +134,20 @@ func damageAtRest(s *cluster.Seat, rng *prng.Source) (done bool) {
 	}
 	s.Cluster.Story.Say("%s at %d is damaged on a disk of %s (unreadable: %v)", file, off, s.Name, unreadable)
 	if unreadable {
-		disk.Spoil(file, off)
+		disk.MakeUnreadable(file, off)
 	} else {
-		disk.Rot(file, off, bit)
+		disk.FlipBits(file, off, bit)
 	}
 	return true
 }
 
 // scrubTimeout returns the time in which the members must finish two scrub passes, and repair the
 // damage.
-func scrubTimeout(r *Run, seats []*cluster.Seat) (timeout time.Duration) {
+func scrubTimeout(r *Run, replicas []*cluster.Replica) (timeout time.Duration) {
 	n := &r.Setup.Node
 	bytes := cmp.Or(int64(n.Limits.ScrubBytes), 256<<10)
-	step := 2*n.TickInterval + cmp.Or(n.Limits.ScrubPause, 100*time.Millisecond) + 20*r.Setup.DiskMost
-	for _, s := range seats {
+	step := 2*n.TickInterval + cmp.Or(n.Limits.ScrubPause, 100*time.Millisecond) + 20*r.Setup.MaxDiskLatency
+	for _, s := range replicas {
 		steps := 10 + (s.Host.Disk("wal").Used()+s.Host.Disk("snap").Used())/bytes
 		timeout = max(timeout, 2*n.ScrubInterval+2*time.Duration(steps)*step)
 	}

@@ -7,15 +7,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/effect"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine/format"
 )
 
@@ -31,7 +31,7 @@ type splitBrain struct {
 	*Run
 	rng       *prng.Source
 	rival     *cluster.Cluster
-	survivors []*cluster.Seat
+	survivors []*cluster.Replica
 	// removed is a member of the second history that the first has removed, or 0.
 	removed port.MemberID
 	// connected is set while the two sides can reach each other.
@@ -69,9 +69,9 @@ func SecondHistory(r *Run) {
 
 // chooseSides picks the survivors, and returns the initial members to wipe. It returns nil if those
 // are too few to bootstrap.
-func (b *splitBrain) chooseSides() (wiped []*cluster.Seat) {
+func (b *splitBrain) chooseSides() (wiped []*cluster.Replica) {
 	voters := b.Voters()
-	if b.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Seat) bool {
+	if b.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Replica) bool {
 		return s.Process == nil || s.Process.Member.Status().Format < format.Admission
 	}) {
 		return nil
@@ -96,13 +96,13 @@ func (b *splitBrain) chooseSides() (wiped []*cluster.Seat) {
 
 // separate disconnects the survivors, and gives the wiped members' hosts to a second cluster,
 // b.rival. All other members are lost permanently.
-func (b *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect.Handle) {
+func (b *splitBrain) separate(wiped []*cluster.Replica, isolated bool) (cuts effect.Handle) {
 	b.Story.Highlight("%v are wiped and bootstrap again, while %v are away", wiped, b.survivors)
 	b.rival = b.NewRival()
 	b.rival.Setup.Publishing = true
 	check.New(b.rival)
 	repair := b.rng.Permille(500)
-	for _, s := range b.Seats {
+	for _, s := range b.Replicas {
 		switch {
 		case slices.Contains(wiped, s):
 			b.rival.Occupy(s).Flags.RepairFromPeers = repair
@@ -121,7 +121,7 @@ func (b *splitBrain) separate(wiped []*cluster.Seat, isolated bool) (cuts effect
 // bootstrap starts the wiped members, and lets their history grow: often far enough that it would
 // send a snapshot, or have a later term.
 func (b *splitBrain) bootstrap() {
-	for _, s := range b.rival.Seats {
+	for _, s := range b.rival.Replicas {
 		b.After(s.Stagger(time.Second), func() { s.Start(true) })
 	}
 	b.awaitRivalLeader()
@@ -136,11 +136,11 @@ func (b *splitBrain) bootstrap() {
 
 func (b *splitBrain) awaitRivalLeader() {
 	b.await("a leader of the second history", func() bool {
-		return !slices.ContainsFunc(b.rival.Seats, unpublished) && b.rival.Leader() != nil
+		return !slices.ContainsFunc(b.rival.Replicas, unpublished) && b.rival.Leader() != nil
 	})
 }
 
-func (b *splitBrain) restart(s *cluster.Seat) {
+func (b *splitBrain) restart(s *cluster.Replica) {
 	if s != nil {
 		s.Restart(b.rng.Permille(500))
 	}
@@ -152,10 +152,10 @@ func (b *splitBrain) writeToRival(i int) {
 		request := &pb.InternalRaftRequest{Put: put}
 		member := l.Process.Member
 		l.Host.Do(0, world.Request, func() {
-			member.Propose(node.Rank{}, request, func(node.Applied, error) {})
+			member.Propose(core.Priority{}, request, func(core.Applied, error) {})
 		})
 	}
-	b.sleep(2 * b.Setup.DiskMost)
+	b.sleep(2 * b.Setup.MaxDiskLatency)
 }
 
 // reconnect brings the survivors back, the first one often with damaged disks.
@@ -174,13 +174,13 @@ func (b *splitBrain) reconnect() {
 	for i := range 1 + b.rng.Intn(8) {
 		b.writeToRival(i)
 		b.sleep(b.rng.Duration(0, b.Setup.ElectionTimeout()))
-		if all := slices.Concat(b.survivors, b.rival.Seats); b.rng.Permille(200) {
+		if all := slices.Concat(b.survivors, b.rival.Replicas); b.rng.Permille(200) {
 			b.restart(all[b.rng.Intn(len(all))])
 		}
 	}
 	b.awaitReports(damaged)
 	b.connected = false
-	for _, s := range slices.Concat(b.survivors, b.rival.Seats) {
+	for _, s := range slices.Concat(b.survivors, b.rival.Replicas) {
 		s.Absent = true
 		s.Crash(false)
 	}
@@ -190,7 +190,7 @@ func (b *splitBrain) reconnect() {
 }
 
 // recover follows the runbook: one survivor starts alone, and the others rejoin as new members.
-func (b *splitBrain) recover(history uint64, wiped []*cluster.Seat) {
+func (b *splitBrain) recover(history uint64, wiped []*cluster.Replica) {
 	b.Story.Highlight("the operator stops all members, and recovers the first history")
 	for _, s := range b.survivors {
 		s.Absent = false

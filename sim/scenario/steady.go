@@ -3,17 +3,17 @@ package scenario
 import (
 	"time"
 
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/liveness"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/internal/liveness"
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Calm runs a steady load without faults, in some runs. Responses must meet their deadlines.
-func Calm(r *Run) {
+// FaultFree runs a steady load without faults, in some runs. Responses must meet their deadlines.
+func FaultFree(r *Run) {
 	rng := r.World.Stream("calm")
 	if !r.begin(rng.Permille(500)) {
 		return
@@ -23,12 +23,12 @@ func Calm(r *Run) {
 	if !awaitStableLeader(r) {
 		return
 	}
-	c := &r.Clients.Calm
-	c.On, c.OpsMost, c.From, c.Within = true, len(r.Clients.History)+client.CalmOps, r.Now(), int64(client.CalmWithin)
+	c := &r.Clients.FaultFree
+	c.On, c.MaxOps, c.From, c.MaxLatency = true, len(r.Clients.History)+client.FaultFreeOps, r.Now(), int64(client.FaultFreeWithin)
 	r.Clients.Quiet = false
 	r.Clients.WidenWindows()
 	r.Story.Highlight("steady load: responses must meet their deadlines")
-	actor.JoinCalm(r.Actors)
+	actor.JoinFaultFree(r.Actors)
 	injectBriefStall(r)
 	leaders := r.Counts.Leaders
 	r.sleep(rng.Duration(8*time.Second, 16*time.Second))
@@ -36,9 +36,9 @@ func Calm(r *Run) {
 		r.Failf("a healthy quorum keeps its leader", "there was an election without any fault")
 	}
 	c.On, c.To, r.Clients.Quiet = false, r.Now(), true
-	r.Counts.Calm += uint64(c.To-c.From) / uint64(time.Second)
+	r.Counts.FaultFree += uint64(c.To-c.From) / uint64(time.Second)
 	r.Story.Say("the steady load ends")
-	r.Clients.RestConnections()
+	r.Clients.CheckIdleConnections()
 }
 
 // injectBriefStall sometimes stalls one member or its disks, too briefly for an election.
@@ -48,20 +48,20 @@ func injectBriefStall(r *Run) {
 	if !rng.Permille(500) {
 		return
 	}
-	s, limit := r.Seats[rng.Intn(len(r.Seats))], r.Setup.ElectionTimeout()/4
+	s, limit := r.Replicas[rng.Intn(len(r.Replicas))], r.Setup.ElectionTimeout()/4
 	wait, d, disksOnly := rng.Duration(time.Second, 4*time.Second), rng.Duration(limit/4, limit), rng.Permille(400)
-	r.Clients.Calm.Stalls = r.Now() + int64(wait+d)
+	r.Clients.FaultFree.Stalls = r.Now() + int64(wait+d)
 	r.After(wait, func() {
-		if s.Process == nil || !r.Clients.Calm.On {
+		if s.Process == nil || !r.Clients.FaultFree.On {
 			return
 		}
 		r.Story.Say("%s stalls for %v (only its disks: %v)", s.Name, d, disksOnly)
 		if disksOnly {
-			r.Effects.SlowDisk(s.Host, max(100, int(25*d/r.Setup.DiskMost))).For(d)
+			r.Effects.SlowDisk(s.Host, max(100, int(25*d/r.Setup.MaxDiskLatency))).For(d)
 		} else {
 			r.Effects.Pause(s.Host).For(d)
 		}
-		r.After(d, func() { r.Clients.Calm.Stalled = r.Now() })
+		r.After(d, func() { r.Clients.FaultFree.StallEnd = r.Now() })
 	})
 }
 
@@ -88,34 +88,34 @@ func AwaitExpiries(r *Run) {
 // snapshot transfer or a hash check may last until then.
 const releaseTimeout = 30 * time.Second
 
-// Remains checks for leaks: an idle member must retain no more than a new one, regardless of its
+// CheckLeaks checks for leaks: an idle member must retain no more than a new one, regardless of its
 // past load. A member's next lease request acknowledges the leader's earlier responses. So the
 // members keep sending such requests, and one response for each remains.
-func Remains(r *Run) {
+func CheckLeaks(r *Run) {
 	if !r.begin(true) {
 		return
 	}
 	inFlight := make(map[*cluster.Process]bool) // never iterated
-	released := make(map[*cluster.Seat]bool)    // never iterated
+	released := make(map[*cluster.Replica]bool) // never iterated
 	for end := r.World.Now() + releaseTimeout; r.Failure == nil; r.sleep(100 * time.Millisecond) {
 		members, remaining := r.Present(), 0
 		for _, s := range members {
 			if s.Process == nil || released[s] {
 				continue
 			}
-			status, resources := s.Process.Member.Status(), client.Holds(s.Process)
-			released[s] = resources == "" && status.PinnedViews == 0 && status.LeaseAnswers <= len(members)
+			status, resources := s.Process.Member.Status(), client.LeakedResource(s.Process)
+			released[s] = resources == "" && status.PinnedViews == 0 && status.LeaseResponses <= len(members)
 			if released[s] {
 				continue
 			}
 			remaining++
 			if r.World.Now() > end && resources != "" {
-				r.Fail(&cluster.Failure{Promise: "when all is calm, nothing is held for a client that has gone", Story: s.Name + " has " + resources})
+				r.Fail(&cluster.Failure{Invariant: "without faults, nothing is held for a client that has gone", Message: s.Name + " has " + resources})
 				return
 			}
 			if r.World.Now() > end {
 				r.Failf("nobody remembers what is over", "%s holds %d views, the oldest of entry %d (it has applied entry %d), and %d responses to lease requests",
-					s.Name, status.PinnedViews, status.OldestView, status.Applied, status.LeaseAnswers)
+					s.Name, status.PinnedViews, status.OldestView, status.Applied, status.LeaseResponses)
 				return
 			}
 		}
@@ -125,7 +125,7 @@ func Remains(r *Run) {
 		for _, s := range members {
 			if p := s.Process; p != nil && !inFlight[p] {
 				inFlight[p] = true
-				s.Host.Do(0, world.Request, func() { p.Member.TimeToLive(1, func(node.LeaseTTL, error) { inFlight[p] = false }) })
+				s.Host.Do(0, world.Request, func() { p.Member.TimeToLive(1, func(lease.TTL, error) { inFlight[p] = false }) })
 			}
 		}
 	}

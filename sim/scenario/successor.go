@@ -15,18 +15,19 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/mark"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/actor"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/verdict"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -37,17 +38,17 @@ import (
 // successor is that run, with its expected initial state.
 type successor struct {
 	*Run
-	rng   *prng.Source
-	truth *linearizability.Truth // of the first run
+	rng          *prng.Source
+	committedLog *linearizability.CommittedLog // of the first run
 	// minRevision is the revision that must survive, and bump is the restore's revision bump.
 	minRevision, bump int64
 	authEnabled       bool
 	opened            bool
 }
 
-// Sequel starts a successor cluster from this cluster's data.
-func Sequel(r *Run) {
-	rng, singleMember := r.World.Stream("sequel"), len(r.Seats) == 1
+// SuccessorCluster starts a successor cluster from this cluster's data.
+func SuccessorCluster(r *Run) {
+	rng, singleMember := r.World.Stream("sequel"), len(r.Replicas) == 1
 	selected := singleMember || r.Setup.Users || r.Bucket != nil ||
 		rng.Permille(120) // few runs have users, or one member
 	if !r.begin(selected) || !awaitStableLeader(r) {
@@ -95,19 +96,19 @@ func (sc *successor) newRun(first *Run, members int) {
 	s.Members = members
 	s.Drift = make([]int64, members)
 	s.Publishing = true
-	s.Ways = false
+	s.DialByAddress = false
 	s.Asked = 0
 	s.GrowTo = 0
 	s.Faults = setup.Rates{"crash": 2 * sec, "partition": 3 * sec, "usurper": 2 * sec,
 		"pause": 3 * sec}
-	sc.truth, sc.Run = first.Checks.Truth(), New(s, nil, first.Story.Telling)
+	sc.committedLog, sc.Run = first.Checks.CommittedLog(), New(s, nil, first.Story.Telling)
 	sc.Clients.Passwords = first.Clients.Passwords
 	sc.Without = first.Without
 	sc.On.Opening.Add(sc.handleOpening)
 	sc.On.TurnEnded.Add(sc.checkAuth)
 	sc.On.Started.Add(func(p *cluster.Process) {
 		if !sc.opened {
-			sc.Failf("no start with an empty or foreign log", "%s starts with data that the offline tools cannot read", p.Seat)
+			sc.Failf("no start with an empty or foreign log", "%s starts with data that the offline tools cannot read", p.Replica)
 		}
 	})
 }
@@ -123,11 +124,11 @@ func (sc *successor) export(r *Run) (file []byte) {
 	if r.Failure != nil {
 		return nil
 	}
-	sc.minRevision = r.Checks.Truth().Revision()
-	for _, s := range r.Seats {
+	sc.minRevision = r.Checks.CommittedLog().Revision()
+	for _, s := range r.Replicas {
 		s.Crash(sc.rng.Permille(300))
 	}
-	runOnLatest(r, laggard, func(s *cluster.Seat, others []string) (err error) {
+	runOnLatest(r, laggard, func(s *cluster.Replica, others []string) (err error) {
 		file, err = export(s, others)
 		return err
 	})
@@ -141,7 +142,7 @@ func (sc *successor) restore(r *Run, file []byte) {
 	}
 	sc.newRun(r, 1+2*sc.rng.Intn(2))
 	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))
-	for _, s := range sc.Seats {
+	for _, s := range sc.Replicas {
 		if sc.rng.Permille(400) {
 			sc.restoreAsEtcd(s, file)
 		} else if err := fault.Offline(s, func() error {
@@ -156,9 +157,9 @@ func (sc *successor) restore(r *Run, file []byte) {
 // copyDamaged starts from a bad copy of the sole member's directories: one taken while it ran, one
 // with a corrupt WAL, or one without WAL and snapshots.
 func (sc *successor) copyDamaged(r *Run) {
-	from, whileRunning := r.Seats[0], sc.rng.Permille(400)
+	from, whileRunning := r.Replicas[0], sc.rng.Permille(400)
 	// Damage to a recent write would look like a torn write.
-	r.sleep(fault.RestAfter(r.Cluster))
+	r.sleep(fault.IdleAfter(r.Cluster))
 	earlySnapshots := world.New(0, nil).AddHost(0, 0).Tree()
 	snapshots := filepath.Join(from.Flags.DataDir, datadir.MemberName, datadir.SnapshotName)
 	earlySnapshots.Copy(from.Host.Tree(), snapshots, snapshots)
@@ -166,7 +167,7 @@ func (sc *successor) copyDamaged(r *Run) {
 		Recover(r, "while its directory is copied")
 	}
 	sc.newRun(r, 1)
-	s := sc.Seats[0]
+	s := sc.Replicas[0]
 	s.Flags.DataDir = from.Flags.DataDir
 	s.Flags.WALDir = from.Flags.WALDir
 	for _, dir := range []string{s.Flags.DataDir, cmp.Or(s.Flags.WALDir, s.Flags.DataDir)} {
@@ -176,7 +177,7 @@ func (sc *successor) copyDamaged(r *Run) {
 	s.Host.Tree().Copy(earlySnapshots, snapshots, snapshots)
 	if !whileRunning {
 		description = "has a damaged WAL"
-		harm := fault.Harm{Kind: fault.FlipAny, Chance: sc.rng}
+		harm := fault.PendingDamage{Kind: fault.FlipAny, Rand: sc.rng}
 		harm.DamageLog(s.Host.Tree().Disk(fault.LogDir(s)).(*world.Disk))
 	}
 	if sc.rng.Permille(300) {
@@ -195,12 +196,12 @@ var markInheritedAlarm = mark.Staged("a restored cluster starts with an active a
 
 // handleOpening checks the data of the first member that opens, and restarts the checks from that
 // state.
-func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused bool) {
+func (sc *successor) handleOpening(s *cluster.Replica, _ func() error) (refused bool) {
 	if sc.opened {
 		return false
 	}
 	config := s.Config()
-	config.Lived = sc.minRevision > 0 // otherwise it was advised to start empty
+	config.HasRun = sc.minRevision > 0 // otherwise it was advised to start empty
 	disks := node.Ports{WALDisk: s.Host.Disk("wal"), SnapshotDisk: s.Host.Disk("snap")}
 	data, err := offline.Read(config, disks, false)
 	if err != nil {
@@ -208,11 +209,11 @@ func (sc *successor) handleOpening(s *cluster.Seat, _ func() error) (refused boo
 	}
 	defer data.Close()
 	sc.opened = true
-	sc.Checks.BeginAnew(data.State, nil)
+	sc.Checks.Reset(data.State, nil)
 	if len(data.State.Alarms()) > 0 {
 		// A snapshot file keeps alarms, as etcd's does, and so does a copy of the directory.
 		markInheritedAlarm.Hit()
-		actor.CallOperator(sc.Actors)
+		actor.AddQuotaOperator(sc.Actors)
 	}
 	if reason := sc.diff(data.State); reason != "" {
 		sc.Failf("what was acknowledged is there, or a message says that it is lost", "%s %s",
@@ -233,7 +234,7 @@ func (sc *successor) diff(v *statemachine.View) string {
 		return fmt.Sprintf("has revision %d, but must have at least %d", revision, sc.minRevision)
 	}
 	want := map[string]*mvccpb.KeyValue{} // never iterated
-	for _, e := range sc.truth.Since(0) {
+	for _, e := range sc.committedLog.EventsSince(0) {
 		if key := string(e.GetKv().GetKey()); e.GetKv().GetModRevision() > revision {
 			break
 		} else if want[key] = e.GetKv(); e.GetType() == mvccpb.Event_DELETE {
@@ -256,14 +257,14 @@ func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	v := p.Member.AcquireView()
 	defer v.Release()
 	enabled, _ := v.Auth()
-	switch derivable := bytes.HasPrefix(v.TokenKey(), []byte(node.RestoredKeyPrefix)); {
-	case p.Seat.MayBeDamaged:
+	switch derivable := bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix)); {
+	case p.Replica.MayBeDamaged:
 	case enabled != sc.authEnabled:
-		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Seat.Name,
+		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Replica.Name,
 			enabled)
 	case enabled && derivable && p.Published > 0:
 		sc.Failf("a restored cluster is never open", "%s serves with a token key that the backup reveals",
-			p.Seat.Name)
+			p.Replica.Name)
 	}
 	return false
 }
@@ -271,19 +272,19 @@ func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 // run plays the successor, and reports the outcome to the first run.
 func (sc *successor) run(first *Run) {
 	defer sc.Close()
-	fault.StartFounders(sc.Faults)
+	fault.StartInitialMembers(sc.Faults)
 	sc.Faults.Begin()
 	sc.Advance(sc.rng.Duration(time.Second, 8*time.Second), nil)
 	sc.Faults.Heal()
 	Recover(sc.Run, "after its faults end")
 	sc.await("ready members", func() bool { return !slices.ContainsFunc(sc.Present(), unpublished) })
 	first.Story.Highlight("disaster recovery: a successor cluster runs, with its own faults")
-	first.Counts.Sequels++
+	first.Counts.Successors++
 	first.World.Note(world.Judged, 0, sc.World.Fingerprint(), 0)
 	for _, l := range sc.Story.Lines {
 		first.Story.SayOf(l.Kind, "in the successor cluster, at %.3fs, %s", l.At.Seconds(), l.Text)
 	}
 	if f := sc.Failure; f != nil {
-		first.Failf(f.Promise, "in the successor cluster: %s", f.Story)
+		first.Failf(f.Invariant, "in the successor cluster: %s", f.Message)
 	}
 }

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/stock"
+	"github.com/detcd/detcd/sim/scenario/stock"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -22,7 +22,7 @@ const maxTakeoverSteps = 60
 
 // restoreAsEtcd restores a backup as an operator's tool would with etcd's own code. Some tools
 // restore twice, the first time with another revision bump. Some clear the directories first.
-func (sc *successor) restoreAsEtcd(s *cluster.Seat, file []byte) {
+func (sc *successor) restoreAsEtcd(s *cluster.Replica, file []byte) {
 	tree, f := s.Host.Tree(), &s.Flags
 	for round := sc.rng.Intn(2); round >= 0 && sc.Failure == nil; round-- {
 		var err error
@@ -42,18 +42,18 @@ func (sc *successor) restoreAsEtcd(s *cluster.Seat, file []byte) {
 
 // takeOver starts a member repeatedly, cutting the power a little later each time, until a start
 // completes. In between, etcd must find its data intact, or be locked out.
-func (sc *successor) takeOver(s *cluster.Seat, label string, opts boot.Restoration) (err error) {
+func (sc *successor) takeOver(s *cluster.Replica, label string, opts boot.Restoration) (err error) {
 	tree, f := s.Host.Tree(), s.Flags
 	crashAt := sc.rng.Intn(maxTakeoverSteps)
-	for completed := false; !completed; crashAt += 1 + sc.rng.Intn(3+crashAt/8+len(sc.truth.Log())/100) {
-		start := boot.Start{Flags: f, Machine: tree, Logger: s.Logger(),
+	for completed := false; !completed; crashAt += 1 + sc.rng.Intn(3+crashAt/8+len(sc.committedLog.Log())/100) {
+		start := boot.Start{Flags: f, FileSystem: tree, Logger: s.Logger(),
 			OpenDir: func() (*datadir.Dir, error) { return s.OpenDir(false) },
 			OpenEtcd: func() (*boot.Etcd, error) {
 				return &boot.Etcd{Restoration: opts, Restored: true, WALDir: f.WALDir,
 					Close: func() error { return nil }}, nil
 			}}
 		s.Host.Begin()
-		completed = s.Host.BurnFuse(crashAt, func() { _, err = start.Begin(nil) })
+		completed = s.Host.RunWithCrash(crashAt, func() { _, err = start.Begin(nil) })
 		s.Host.Crash(!completed)
 		guard := filepath.Join(f.DataDir, datadir.MemberName, "snap", "db")
 		if !stock.Holds(tree, f.DataDir, f.WALDir, label) && !datadir.IsGuard(tree, guard) {
@@ -67,7 +67,7 @@ func (sc *successor) takeOver(s *cluster.Seat, label string, opts boot.Restorati
 }
 
 // etcdFilesKept reports whether etcd's restored files were moved aside intact.
-func etcdFilesKept(s *cluster.Seat, label string) bool {
+func etcdFilesKept(s *cluster.Replica, label string) bool {
 	for _, name := range []string{"etcd-before", "etcd-before-2"} {
 		walDir := s.Flags.WALDir
 		if walDir != "" {
@@ -81,14 +81,14 @@ func etcdFilesKept(s *cluster.Seat, label string) bool {
 }
 
 // restorationOf returns the options that restore a backup for one initial member.
-func restorationOf(s *cluster.Seat, file []byte, founders []node.Peer,
+func restorationOf(s *cluster.Replica, file []byte, initialMembers []core.Peer,
 	bump uint64) boot.Restoration {
 	n := &s.Cluster.Setup.Node
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	return boot.Restoration{
-		Who:          boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID, Founding: founders},
+		Identity:     boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID, InitialMembers: initialMembers},
 		RevisionBump: bump, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
-		State: func(b offline.Beginning) (*statemachine.Machine, error) {
+		State: func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 			return saved.State(b.Change)
 		},
 	}

@@ -5,11 +5,11 @@ import (
 	"path/filepath"
 	"regexp"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/datadir"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/statemachine"
@@ -19,10 +19,10 @@ import (
 
 // runOnLatest runs a command with --compare-with on a member, and then on each member that its
 // error recommends, until it succeeds. It returns that member, or nil if the run has failed.
-func runOnLatest(r *Run, s *cluster.Seat,
-	command func(s *cluster.Seat, others []string) error) *cluster.Seat {
+func runOnLatest(r *Run, s *cluster.Replica,
+	command func(s *cluster.Replica, others []string) error) *cluster.Replica {
 	var err error
-	for range r.Seats {
+	for range r.Replicas {
 		var others []string
 		for _, o := range r.Present() {
 			if log := fault.LogDir(o); o != s && log != "" {
@@ -38,7 +38,7 @@ func runOnLatest(r *Run, s *cluster.Seat,
 		if instead == nil {
 			break
 		}
-		s, _ = r.SeatOf(instead[1]) // it is one of the members above
+		s, _ = r.ReplicaOf(instead[1]) // it is one of the members above
 	}
 	r.Failf("a cluster goes on from what is left", "%s: %v", s.Name, err)
 	return nil
@@ -47,29 +47,29 @@ func runOnLatest(r *Run, s *cluster.Seat,
 var useInsteadPattern = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
 
 // dataOf locates a member's data.
-func dataOf(s *cluster.Seat) (*offline.Data, error) {
+func dataOf(s *cluster.Replica) (*offline.Data, error) {
 	tree, f := s.Host.Tree(), &s.Flags
-	layout, err := datadir.Look(tree, f.DataDir, f.WALDir)
+	layout, err := datadir.Locate(tree, f.DataDir, f.WALDir)
 	if err != nil {
 		return nil, err
 	}
 	data := boot.Data(tree, f.DataDir, f.WALDir, layout.Log, layout.Snapshots, s.Logger())
-	data.Lived = layout.Lived
+	data.HasRun = layout.HasRun
 	return data, nil
 }
 
 // export converts a member's data to an etcd snapshot file.
-func export(s *cluster.Seat, others []string) ([]byte, error) {
+func export(s *cluster.Replica, others []string) ([]byte, error) {
 	data, err := dataOf(s)
 	if err != nil {
 		return nil, err
 	}
-	loaded, err := data.Read(false, boot.OthersAt(s.Host.Tree(), others))
+	loaded, err := data.Read(false, boot.OtherDataDirs(s.Host.Tree(), others))
 	if err != nil {
 		return nil, err
 	}
 	defer loaded.Close()
-	state, err := loaded.Alone(loaded.Identity.Member)
+	state, err := loaded.ToSingleMember(loaded.Identity.Member)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func export(s *cluster.Seat, others []string) ([]byte, error) {
 var errNoBackup = errors.New("there is no backup of this state")
 
 func backupOf(v *statemachine.View) (file []byte, err error) {
-	w, err := backup.NewWriter(v)
+	w, err := etcddb.NewWriter(v)
 	if err != nil {
 		return nil, errors.Join(errNoBackup, err)
 	}
@@ -92,11 +92,11 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 
 // Restore creates an initial member's data from a backup, as `detcdutl snapshot restore` does. Like
 // users' scripts, it first removes only member/. It returns the initial state.
-func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
+func Restore(s *cluster.Replica, file []byte, initialMembers []core.Peer,
 	bump uint64) (first *statemachine.Machine, err error) {
-	opts := restorationOf(s, file, founders, bump)
+	opts := restorationOf(s, file, initialMembers, bump)
 	state := opts.State
-	opts.State = func(b offline.Beginning) (_ *statemachine.Machine, err error) {
+	opts.State = func(b offline.RestoreHooks) (_ *statemachine.Machine, err error) {
 		first, err = state(b)
 		return first, err
 	}
@@ -105,7 +105,7 @@ func Restore(s *cluster.Seat, file []byte, founders []node.Peer,
 }
 
 // restoreInto replaces member/ by a restored one.
-func restoreInto(s *cluster.Seat, opts boot.Restoration) error {
+func restoreInto(s *cluster.Replica, opts boot.Restoration) error {
 	tree := s.Host.Tree()
 	if err := tree.RemoveAll(filepath.Join(s.Flags.DataDir, datadir.MemberName)); err != nil {
 		return err

@@ -3,12 +3,12 @@ package scenario
 import (
 	"time"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/wal"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/internal/effect"
+	"github.com/detcd/detcd/sim/fault/effect"
 )
 
 const invariantForcedStart = "a forced start keeps all that the survivor had"
@@ -58,7 +58,7 @@ func WipedMajority(r *Run) {
 	}
 	survivor.Crash(false)
 	fault.RearmForce(survivor)
-	for _, s := range r.Seats {
+	for _, s := range r.Replicas {
 		s.Retire()
 	}
 	forceFrom(r, survivor)
@@ -67,21 +67,21 @@ func WipedMajority(r *Run) {
 
 // forceFrom starts a survivor with --force-new-cluster. Its log may diverge from the committed one,
 // so it runs as a history of its own.
-func forceFrom(r *Run, survivor *cluster.Seat) {
+func forceFrom(r *Run, survivor *cluster.Replica) {
 	log, err := wal.Verify(survivor.Host.Disk("wal").Durable())
 	if err != nil {
 		r.Failf(invariantForcedStart, "the WAL of %s does not verify: %v", survivor.Name, err)
 		return
 	}
 	end := log.End()
-	markLossyForce.HitIf(r.Checks.CommittedEnd().Later(end))
+	markLossyForce.HitIf(r.Checks.CommittedEnd().After(end))
 	forced := r.NewRival()
 	defer forced.Close()
 	s := forced.Adopt(survivor)
 	s.Flags.ForceNewCluster = true
 	var term uint64
-	forced.On.Committed.Add(func(_ *cluster.Process, e node.LogEntry) { term = e.Term })
-	forced.On.Applied.Add(func(_ *cluster.Process, state node.StateMark) {
+	forced.On.Committed.Add(func(_ *cluster.Process, e core.LogEntry) { term = e.Term })
+	forced.On.Applied.Add(func(_ *cluster.Process, state core.IndexedHash) {
 		hash, known := r.Checks.States.At(state.Index)
 		common := known && state.Index <= end.Index && term == r.Checks.CommittedTerm(state.Index)
 		if common && hash != state.Hash || state.Index == end.Index && term != end.Term {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickBackups enables continuous backup in some runs. Hours and days shrink to seconds, so that a
@@ -22,19 +22,19 @@ func (se *Setup) pickBackups() {
 		se.Node.BackupKeep = s.Duration(time.Second, time.Minute)
 	}
 	scaler, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits
-	scale(scaler, "ship interval", &l.ShipInterval, 300*time.Millisecond, 5*time.Second)
+	scale(scaler, "ship interval", &l.UploadInterval, 300*time.Millisecond, 5*time.Second)
 	scale(scaler, "survey interval", &l.SurveyInterval, 2*time.Second, time.Minute)
-	scale(scaler, "base interval", &l.BaseInterval, 8*time.Second, 2*time.Minute)
+	scale(scaler, "base interval", &l.FullBackupInterval, 8*time.Second, 2*time.Minute)
 	files := &se.Node.EtcdSnapshotInterval
 	scale(scaler, "snapshot file interval", files, 8*time.Second, 2*time.Minute)
 	if prng.New(se.Seed, "no snapshot files").Permille(100) {
 		*files = -1
 	}
-	l.BaseAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
+	l.FullBackupAfterBytes = []int64{0, 1, 16 << 10}[s.Intn(3)]
 	se.Scaled = append(se.Scaled, scaler.descriptions...)
 }
 
-// ShipInterval returns the minimum time between log uploads, with the default applied.
-func (se *Setup) ShipInterval() time.Duration {
-	return cmp.Or(se.Node.Limits.ShipInterval, 5*time.Second)
+// UploadInterval returns the minimum time between log uploads, with the default applied.
+func (se *Setup) UploadInterval() time.Duration {
+	return cmp.Or(se.Node.Limits.UploadInterval, 5*time.Second)
 }

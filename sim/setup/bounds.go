@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // A short run reaches none of production's limits: no queue fills, and nothing is split. So many
@@ -47,8 +47,8 @@ func (se *Setup) pickMemberLimits() {
 // Their encoded length then changes, and otherwise equal counters differ.
 func (se *Setup) pickFirstSequence() {
 	if rng := prng.New(se.Seed, "numbers"); rng.Permille(400) {
-		se.Node.Limits.NumberedFrom = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
-		se.Scaled = append(se.Scaled, fmt.Sprintf("sequence numbers from %d", se.Node.Limits.NumberedFrom))
+		se.Node.Limits.FirstSequence = 1<<[]int{8, 16, 24, 30}[rng.Intn(4)] - 1 - rng.Intn(200)
+		se.Scaled = append(se.Scaled, fmt.Sprintf("sequence numbers from %d", se.Node.Limits.FirstSequence))
 	}
 }
 
@@ -92,7 +92,7 @@ func (se *Setup) scaleQueues(scaler *limitScaler) {
 	n, l := &se.Node, &se.Node.Limits
 	scale(scaler, "pending requests", &n.MaxPendingRequests, 1, 20000)
 	scale(scaler, "pending bytes", &n.MaxPendingBytes, 1, 256<<20)
-	scale(scaler, "pending lease asks", &n.MaxPendingLeaseAsks, 1, 1<<20)
+	scale(scaler, "pending lease asks", &n.MaxPendingLeaseOps, 1, 1<<20)
 	scale(scaler, "batch requests", &n.MaxBatchRequests, 1, 1024)
 	scale(scaler, "batch bytes", &n.MaxBatchBytes, 1, 1<<20)
 	// Every server batches and pipelines. A run may do without one of the two, but not both.
@@ -102,12 +102,12 @@ func (se *Setup) scaleQueues(scaler *limitScaler) {
 		minBatches = minWindow
 		minBytes = minWindowBytes
 	}
-	scale(scaler, "batches under way", &l.BatchesUnderWay, minBatches, 512)
+	scale(scaler, "batches under way", &l.BatchesInFlight, minBatches, 512)
 	scale(scaler, "proposed bytes", &l.ProposedBytes, minBytes, 8<<20)
 	scale(scaler, "read rounds", &l.ReadRounds, 1, 8)
 	scale(scaler, "read retry", &l.ReadRetryTicks, 2, 5) // a response may take longer than one tick
-	scale(scaler, "lease asks in a message", &l.LeaseAsksPerMessage, 1, 1024)
-	if isBelow(l.LeaseAsksPerMessage, minWindow) {
+	scale(scaler, "lease asks in a message", &l.LeaseOpsPerMessage, 1, 1024)
+	if isBelow(l.LeaseOpsPerMessage, minWindow) {
 		minLeaseMessages = minWindow
 	}
 	scale(scaler, "lease messages", &l.LeaseMessages, minLeaseMessages, 64)
@@ -134,9 +134,9 @@ func (se *Setup) scaleFiles(scaler *limitScaler) {
 	scale(scaler, "log read", &l.LogReadBytes, 1, 1<<20)
 	scale(scaler, "log scan", &l.LogScanBytes, 512, 64<<10)
 	l.LogScanBytes -= l.LogScanBytes % 8
-	scale(scaler, "reach sync", &l.ReachSyncWithin, 10*time.Millisecond, time.Second)
-	scale(scaler, "settle", &l.SettleAfter, 20*time.Millisecond, 500*time.Millisecond)
-	scale(scaler, "mend", &l.MendBytes, 2<<10, 256<<10)
+	scale(scaler, "reach sync", &l.WatermarkSyncWithin, 10*time.Millisecond, time.Second)
+	scale(scaler, "settle", &l.IdleAfter, 20*time.Millisecond, 500*time.Millisecond)
+	scale(scaler, "mend", &l.RepairBytes, 2<<10, 256<<10)
 	scale(scaler, "cold read", &l.ColdReadBytes, 1, 1<<10)
 	scale(scaler, "scrub", &l.ScrubBytes, 512, 256<<10)
 	scale(scaler, "scrub pause", &l.ScrubPause, time.Millisecond, 100*time.Millisecond)
@@ -150,16 +150,16 @@ func (se *Setup) scaleFiles(scaler *limitScaler) {
 func (se *Setup) scaleReplication(scaler *limitScaler) {
 	l := &se.Node.Limits
 	scale(scaler, "append bytes", &l.AppendBytes, 1, 1<<20)
-	scale(scaler, "appends under way", &l.AppendsUnderWay, minWindow, 512)
-	scale(scaler, "append bytes under way", &l.AppendsUnderWayBytes, minWindowBytes, 32<<20)
-	if inflight := l.AppendsUnderWayBytes; inflight > 0 {
+	scale(scaler, "appends under way", &l.AppendsInFlight, minWindow, 512)
+	scale(scaler, "append bytes under way", &l.AppendsInFlightBytes, minWindowBytes, 32<<20)
+	if inflight := l.AppendsInFlightBytes; inflight > 0 {
 		l.AppendBytes = min(cmp.Or(l.AppendBytes, 1<<20), inflight)
 	}
 	scale(scaler, "run ahead", &l.RunAheadBytes, 1, 32<<10)
-	scale(scaler, "swamped", &l.SwampedBytes, 1, 4<<10)
+	scale(scaler, "swamped", &l.ValueBacklogBytes, 1, 4<<10)
 	scale(scaler, "read back", &l.ReadBackChunks, 1, 16)
 	scale(scaler, "read ahead", &l.ReadAheadChunks, 1, 64)
-	scale(scaler, "chunks under way", &l.ChunksUnderWay, 1, 16)
+	scale(scaler, "chunks under way", &l.ChunksInFlight, 1, 16)
 	scale(scaler, "chunk retry", &l.ChunkRetryTicks, 2, 5)
 }
 
@@ -171,19 +171,19 @@ func (se *Setup) resetPipelineLimits() {
 	n.MaxPendingBytes = 0
 	n.MaxBatchRequests = 0
 	n.MaxBatchBytes = 0
-	l.BatchesUnderWay = 0
+	l.BatchesInFlight = 0
 	l.ProposedBytes = 0
 	l.ReadRounds = 0
 	l.LeaseMessages = 0
-	l.LeaseAsksPerMessage = 0
+	l.LeaseOpsPerMessage = 0
 	l.LeaseSpan = 0
-	l.SwampedBytes = 0
+	l.ValueBacklogBytes = 0
 	l.AppendBytes = 0
-	l.AppendsUnderWay = 0
-	l.AppendsUnderWayBytes = 0
+	l.AppendsInFlight = 0
+	l.AppendsInFlightBytes = 0
 	l.ReadBackChunks = 0
 	l.ReadAheadChunks = 0
-	l.ChunksUnderWay = 0
+	l.ChunksInFlight = 0
 	se.Scaled = append(se.Scaled, "pipelining as in production")
 }
 

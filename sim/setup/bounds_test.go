@@ -5,32 +5,33 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // notScaled are the numbers in the options of members that seeds need not draw, or not from production's value down to a small one, and why.
 var notScaled = map[string]string{
-	"Node.ID":                  "a name",
-	"Node.ClusterID":           "a name",
-	"Node.Life":                "a name",
-	"Node.BootstrapDelay":      "package boot sets it, as in scenario/firstmember.go",
-	"Node.KnownFormat":         "what a build reads: mixed.go draws it",
-	"Node.QuotaBytes":          "the quota, if limits.go draws one",
-	"Node.AlarmQuota":          "the quota, or none: operator.go draws both",
-	"Node.ExtraOpenFiles":      "zero is the tightest bound",
-	"Limits.MinLeaseTTL":       "it follows from the election timeout",
-	"Limits.StreamKeys":        "etcd's ten are few already",
-	"Limits.MaxLearners":       "production's is one",
-	"Node.TickInterval":        "the unit of time: a run counts in ticks",
-	"Node.ElectionTicks":       "with less than five, slow disks let no election end",
-	"Node.RequestTimeout":      "with less than two seconds, nothing is answered in a storm",
-	"Node.SegmentBytes":        "a start reads the last segment to its end: 1 MiB stands for production's 64",
-	"Node.CompareInterval":     "an hour stands for never: questions would shift what other runs show",
-	"Node.Limits.NumberedFrom": "no bound: any number will do",
-	"Node.Limits.CompactPause": "a longer pause than production's is what matters",
-	// What a leader drops is tried again an election timeout later, or two. Then a calm time is not calm.
+	"Node.ID":                   "a name",
+	"Node.ClusterID":            "a name",
+	"Node.RunID":                "a name",
+	"Node.BootstrapDelay":       "package boot sets it, as in scenario/firstmember.go",
+	"Node.KnownFormat":          "what a build reads: mixed.go draws it",
+	"Node.QuotaBytes":           "the quota, if limits.go draws one",
+	"Node.AlarmQuota":           "the quota, or none: operator.go draws both",
+	"Node.ExtraOpenFiles":       "zero is the tightest bound",
+	"Limits.MinLeaseTTL":        "it follows from the election timeout",
+	"Limits.StreamKeys":         "etcd's ten are few already",
+	"Limits.MaxLearners":        "production's is one",
+	"Node.TickInterval":         "the unit of time: a run counts in ticks",
+	"Node.ElectionTicks":        "with less than five, slow disks let no election end",
+	"Node.RequestTimeout":       "with less than two seconds, nothing is answered in a storm",
+	"Node.SegmentBytes":         "a start reads the last segment to its end: 1 MiB stands for production's 64",
+	"Node.CompareInterval":      "an hour stands for never: questions would shift what other runs show",
+	"Node.Limits.FirstSequence": "no bound: any number will do",
+	"Node.Limits.CompactPause":  "a longer pause than production's is what matters",
+	// What a leader drops is tried again an election timeout later, or two. Then a fault-free
+	// period has delays.
 	"Node.Limits.UncommittedBytes": "it is more than members have waiting",
 	// After one tick there may be no answer yet.
 	"Node.Limits.ReadRetryTicks":  "two ticks are the least that works, and five are production's",
@@ -40,12 +41,12 @@ var notScaled = map[string]string{
 // A bound that no seed makes small hides all that happens where it is reached. One that is always small hides what production does.
 func TestSetup_EachBoundIsDrawnFromProductionDown(t *testing.T) {
 	production := make(map[string]int64)
-	defaults, err := node.Config{ID: 1, ClusterID: 1}.WithDefaults()
+	defaults, err := core.Config{ID: 1, ClusterID: 1}.WithDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}
 	numbers("Node", reflect.ValueOf(defaults), func(name string, v int64) { production[name] = v })
-	production["Watch.FragmentBytes"] = 2 << 20 // what the door gives: the largest request, and half a MiB
+	production["Watch.FragmentBytes"] = 2 << 20 // what the API server gives: the largest request, and half a MiB
 	numbers("Limits", reflect.ValueOf(call.DefaultLimits()), func(name string, v int64) { production[name] = v })
 	type seen struct {
 		least, most int64 // of those that are not zero

@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/detcd/detcd/node/rpc"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/rpcclient"
+	"github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/sim/client/rpcclient"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickReadAfterWrite adds two reading clients in some runs. They use any member, which conflicts
 // with Asked.
 func (se *Setup) pickReadAfterWrite() {
-	se.Echoes = prng.New(se.Seed, "echoes").Permille(300) && se.Asked == 0 && se.Members > 1
+	se.ReadAfterWrite = prng.New(se.Seed, "echoes").Permille(300) && se.Asked == 0 && se.Members > 1
 }
 
 // pickUsers enables users and roles in some runs.
@@ -29,14 +29,14 @@ func (se *Setup) pickUsers() {
 	se.SignedTokens = s.Permille(300)
 }
 
-// PostSetup configures calls over HTTP/2.
-type PostSetup struct {
+// HTTP2Setup configures calls over HTTP/2.
+type HTTP2Setup struct {
 	// Lines is the number of connections to a member, shared by all clients. 0 bypasses HTTP/2.
 	Lines int
 	// Cut is the permille of reads and writes that are split.
 	Cut    int
 	Client rpcclient.Config
-	Server rpc.Config
+	Server frontend.Config
 }
 
 // pickHTTP2 sends calls over HTTP/2 in some runs.
@@ -45,23 +45,23 @@ func (se *Setup) pickHTTP2() {
 	if !s.Permille(200) {
 		return
 	}
-	se.Posts = PostSetup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
+	se.HTTP2Calls = HTTP2Setup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
 	if rng := prng.New(se.Seed, "forms"); rng.Permille(700) {
-		se.Posts.Client.Forms = 1 + rng.Below(1<<20)
+		se.HTTP2Calls.Client.Forms = 1 + rng.Below(1<<20)
 	}
 	// Restarts exercise graceful connection shutdown.
 	if rng := s.Branch("goodbyes"); rng.Permille(400) {
 		se.Faults["restart"] = rng.Duration(4*time.Second, 20*time.Second)
 	}
-	h := &se.Posts.Server.Config
+	h := &se.HTTP2Calls.Server.Config
 	// A window of 1 selects the minimum.
 	h.StreamWindow, h.ConnWindow = []int{0, 1}[s.Intn(2)], []int{0, 1, 1, 1}[s.Intn(4)]
 	h.MaxOutput = []int{0, 20_000, 300}[s.Intn(3)]
 	if s.Permille(300) {
 		h.PingAfter = s.Duration(time.Second, 10*time.Second)
 	}
-	se.Scaled = append(se.Scaled, fmt.Sprintf("calls over HTTP/2, %d connections per member", se.Posts.Lines))
+	se.Scaled = append(se.Scaled, fmt.Sprintf("calls over HTTP/2, %d connections per member", se.HTTP2Calls.Lines))
 }
 
 // RoughSetup configures interleaved calls and misbehaving clients. With the zero value, a call runs
@@ -69,8 +69,8 @@ func (se *Setup) pickHTTP2() {
 type RoughSetup struct {
 	// On delays and interleaves calls, and sends responses in pieces.
 	On bool
-	// MorePlaces is the number of permits for long work, beyond the first.
-	MorePlaces int
+	// MorePermits is the number of permits for long work, beyond the first.
+	MorePermits int
 	// Stalls is the permille of reads at which a client stalls briefly.
 	Stalls int
 	// Quits is the permille of calls that the client cancels at some step.
@@ -86,10 +86,10 @@ func (se *Setup) pickInterleaving() {
 	if !s.Permille(500) {
 		return
 	}
-	se.Rough = RoughSetup{On: true, MorePlaces: s.Weighted([]int{2, 1}), Stalls: []int{0, 20, 200}[s.Intn(3)],
+	se.Rough = RoughSetup{On: true, MorePermits: s.Weighted([]int{2, 1}), Stalls: []int{0, 20, 200}[s.Intn(3)],
 		Quits: []int{0, 10, 60}[s.Intn(3)], Copying: []int{0, 2, 5}[s.Intn(3)]}
 	if s.Permille(800) {
-		se.Limits.LongWork = 1 << (3 * s.Intn(5))
+		se.Limits.LongWorkBytes = 1 << (3 * s.Intn(5))
 	}
-	se.Scaled = append(se.Scaled, fmt.Sprintf("interleaved calls, long work from %d bytes", se.Limits.LongWork))
+	se.Scaled = append(se.Scaled, fmt.Sprintf("interleaved calls, long work from %d bytes", se.Limits.LongWorkBytes))
 }

@@ -3,7 +3,7 @@ package setup
 import (
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Rate defines which seeds enable a kind of fault, and how often they inject it.
@@ -26,8 +26,8 @@ type Rate struct {
 func (se *Setup) pickMemory() {
 	s := prng.New(se.Seed, "scarce memory")
 	large, mean := int(s.Between(300, 4000)), s.Duration(5*time.Second, 20*time.Second)
-	if s.Permille(150) || se.Posts.Lines > 0 && s.Permille(400) { // uploads need connections
-		se.Limits.LargeAnswer, se.Faults["shortage of memory"] = large, mean
+	if s.Permille(150) || se.HTTP2Calls.Lines > 0 && s.Permille(400) { // uploads need connections
+		se.Limits.LargeResponseBytes, se.Faults["shortage of memory"] = large, mean
 	}
 }
 
@@ -92,16 +92,16 @@ func (se *Setup) optionalFaults(faults []Rate) (all []feature) {
 	return all
 }
 
-// In some runs the members dial each other by address, as in production (world.Ways). There names
+// In some runs the members dial each other by address, as in production (world.Routes). There names
 // fail to resolve, firewalls drop connections, and operators announce addresses early or wrongly.
 
-// pickDialing draws whether a run uses world.Ways, and how often routes change.
+// pickDialing draws whether a run uses world.Routes, and how often routes change.
 func (se *Setup) pickDialing() {
 	s := prng.New(se.Seed, "new connections from right ways")
 	if !s.Permille(200) {
 		return
 	}
-	se.Ways, se.Faults["way"] = true, s.Duration(2*time.Second, 15*time.Second)
+	se.DialByAddress, se.Faults["way"] = true, s.Duration(2*time.Second, 15*time.Second)
 	delete(se.Faults, "stray") // a connection does not outlive either process
 	se.Lag = LagSetup{}        // it has a deadline for catching up after a restart
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -17,12 +17,12 @@ import (
 func Plain() Setup {
 	const ms = time.Millisecond
 	return Setup{
-		Seed: 1, Chance: 1, Members: 3, Patience: 10 * time.Second, OpsMost: 1 << 20,
-		Faults:    make(Rates),
-		Limits:    call.DefaultLimits(),
-		Fair:      world.Weather{DelayLeast: ms, DelayMost: ms, DelayTail: ms, BulkBytesPerSecond: 10 << 20},
-		DiskLeast: ms, DiskMost: ms,
-		Node: node.Config{
+		Seed: 1, Salt: 1, Members: 3, Timeout: 10 * time.Second, MaxOps: 1 << 20,
+		Faults:         make(Rates),
+		Limits:         call.DefaultLimits(),
+		Fair:           world.LinkConditions{MinDelay: ms, MaxDelay: ms, DelayTail: ms, BulkBytesPerSecond: 10 << 20},
+		MinDiskLatency: ms, MaxDiskLatency: ms,
+		Node: core.Config{
 			TickInterval: 100 * ms, ElectionTicks: 10, RequestTimeout: 5 * time.Second,
 			SegmentBytes: 64 << 10, SnapshotBytes: 1 << 20, ChunkBytes: 4 << 10, CatchUpEntries: 5000,
 			LeaseCheckpointInterval: 2 * time.Second,
@@ -64,7 +64,7 @@ func (se *Setup) Set(lines []string) error {
 	}
 	se.Drift = append(se.Drift, make([]int64, se.Members)...)[:se.Members]
 	if l := &se.Node.Limits; l.AppendBytes == 0 { // its default may exceed the in-flight limit
-		l.AppendBytes = min(l.AppendsUnderWayBytes, 1<<20)
+		l.AppendBytes = min(l.AppendsInFlightBytes, 1<<20)
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // The kinds of focused runs. Each stresses one subsystem of a new cluster for a few seconds.
@@ -44,17 +44,17 @@ func drawLiveness(seed uint64) Setup {
 	s := Plain()
 	s.Seed = seed
 	s.Kind = KindLiveness
-	s.Chance = 0
+	s.Salt = 0
 	s.Members = 3 + 2*rng.Weighted([]int{3, 2})
 	for range s.Members {
-		s.Drift = append(s.Drift, rng.Between(-DriftMost, DriftMost))
+		s.Drift = append(s.Drift, rng.Between(-MaxDrift, MaxDrift))
 	}
 	s.NoticedEnds = rng.Permille(500)
-	s.Fair.DelayLeast = 100 * time.Microsecond
-	s.Fair.DelayMost = rng.Duration(300*time.Microsecond, 10*ms)
+	s.Fair.MinDelay = 100 * time.Microsecond
+	s.Fair.MaxDelay = rng.Duration(300*time.Microsecond, 10*ms)
 	// The latency varies little, so that disks which are slowed alike stay equal.
-	s.DiskLeast = rng.Duration(ms/2, 4*ms)
-	s.DiskMost = s.DiskLeast * 5 / 4
+	s.MinDiskLatency = rng.Duration(ms/2, 4*ms)
+	s.MaxDiskLatency = s.MinDiskLatency * 5 / 4
 	s.Load = LoadSetup{Rate: 40, PeakRate: 40, Burst: 2, Keys: 10, ValueBytes: 1000}
 
 	n := &s.Node

@@ -1,8 +1,8 @@
 package setup
 
 import (
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickRequestLimits draws request limits far below production's, so that requests reach them. The
@@ -11,8 +11,8 @@ func (se *Setup) pickRequestLimits() {
 	s := prng.New(se.Seed, "limits")
 	se.Limits = call.DefaultLimits()
 	se.Limits.MaxTxnOps, se.Limits.MaxRequestBytes = int(s.Between(4, 24)), int(s.Between(12<<10, 48<<10))
-	se.Mix.TxnMost = se.Limits.MaxTxnOps
-	se.Mix.RequestMost = se.Limits.MaxRequestBytes
+	se.Mix.MaxTxn = se.Limits.MaxTxnOps
+	se.Mix.MaxRequest = se.Limits.MaxRequestBytes
 	if s.Permille(200) {
 		se.Mix.Keys = 12 + s.Intn(20)
 	}
@@ -46,8 +46,8 @@ func (se *Setup) pickQuota() {
 // pickCorruptionAlarms adds CORRUPT alarms to some runs with a quota. That alarm blocks writes and
 // lease expiry, so it removes the clients that rely on them.
 func (se *Setup) pickCorruptionAlarms() {
-	se.Doubts = se.Mix.Alarms && prng.New(se.Seed, "doubts").Permille(500)
-	if se.Doubts {
+	se.CorruptAlarms = se.Mix.Alarms && prng.New(se.Seed, "doubts").Permille(500)
+	if se.CorruptAlarms {
 		se.Holders = 0
 		se.Lockers = 0
 		se.Candidates = 0

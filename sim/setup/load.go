@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickFlood enables the flood scenario in some runs. Queue limits are far below production's, so
@@ -56,8 +56,8 @@ type LagSetup struct {
 	ValueBytes int
 	// Slowness is the follower's disk latency, in percent of normal.
 	Slowness int
-	// Rotten makes the leader retain the missed entries, but fail to read some.
-	Rotten bool
+	// Corrupt makes the leader retain the missed entries, but fail to read some.
+	Corrupt bool
 }
 
 // pickLag enables the lag scenario in some runs, with log limits so small that the follower misses
@@ -75,7 +75,7 @@ func (se *Setup) pickLag() {
 	n.SegmentBytes, n.SnapshotEntries, n.ChunkBytes = s.Between(4<<10, 12<<10), uint64(10+s.Intn(50)), int(s.Between(1<<10, 3<<10))
 	if prng.New(se.Seed, "lag rotten").Permille(300) {
 		// The unreadable entries must be retained until the follower's deadline.
-		se.Lag.Rotten = true
+		se.Lag.Corrupt = true
 		n.RetainBytes = 64 << 20
 	}
 }
@@ -113,9 +113,9 @@ func (se *Setup) pickLoad(faults []Rate) {
 	l.Keys = []int{10, 100, 600, 2500}[s.Weighted([]int{3, 2, 2, 3})]
 	l.ValueBytes = min(16<<s.Intn(10), 64<<10/l.Keys)
 
-	se.Trouble = 4*time.Second + s.Duration(500*time.Second, 1300*time.Second)/time.Duration(l.Rate)
+	se.FaultPhase = 4*time.Second + s.Duration(500*time.Second, 1300*time.Second)/time.Duration(l.Rate)
 	se.Think /= 3
-	se.Turnover /= 2
+	se.MembershipChangeInterval /= 2
 	se.FaultSpeedup = 4
 	for _, f := range faults {
 		if mean := se.Faults[f.Name]; mean > 0 {

@@ -3,7 +3,7 @@ package setup
 import (
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickExitDetection draws whether members notice a peer's exit, and how often a live leader is
@@ -19,7 +19,7 @@ func (se *Setup) pickExitDetection() {
 
 // pickHashChecks enables state hash comparisons in some runs only, as their messages shift all
 // other events. Only these runs can end with memory corruption, which no checksum on disk detects
-// (see scenario.TwistsOrLoses).
+// (see scenario.CorruptsMemoryOrLosesValue).
 func (se *Setup) pickHashChecks() {
 	se.Node.CompareInterval = time.Hour
 	if s := prng.New(se.Seed, "comparison"); s.Permille(400) {
@@ -47,9 +47,9 @@ func (se *Setup) pickAutoCompaction() {
 	}
 }
 
-// pickRetainLog makes the members retain old WAL in some runs. scenario.PastLeads rebuilds earlier
-// states from it. Retention by age disables the faults that destroy data, so the retained WAL must
-// be complete.
+// pickRetainLog makes the members retain old WAL in some runs. scenario.PointInTime rebuilds
+// earlier states from it. Retention by age disables the faults that destroy data, so the retained
+// WAL must be complete.
 func (se *Setup) pickRetainLog() {
 	s := prng.New(se.Seed, "past 988")
 	if !s.Permille(120) {
@@ -60,10 +60,10 @@ func (se *Setup) pickRetainLog() {
 		return
 	}
 	se.Node.RetainLog.For = s.Duration(5*time.Second, 100*time.Second)
-	se.Lag.Rotten = false
+	se.Lag.Corrupt = false
 	se.TightDisks = false
-	se.Infancy = false
-	se.Turnover = 0
+	se.EarlyFaults = false
+	se.MembershipChangeInterval = 0
 	se.dropDestructiveFaults()
 }
 
@@ -86,7 +86,7 @@ func (se *Setup) pickMembershipChanges() {
 	if selected, selectedExtra := s.Permille(400), extra.Permille(700) && se.Faults["old copy"] == 0; !selected && !selectedExtra {
 		return
 	}
-	se.Turnover = s.Duration(time.Second, 12*time.Second)
+	se.MembershipChangeInterval = s.Duration(time.Second, 12*time.Second)
 	se.Node.HealthyAfter = s.Duration(1, 5*time.Second) / 4 // members rarely stay up for long
 	se.Node.PromoteLearners = prng.New(se.Seed, "promotions").Permille(400)
 	se.Limits.StrictReconfig, se.Limits.MaxLearners = s.Permille(600), 1+s.Intn(2)
@@ -105,9 +105,9 @@ func (se *Setup) pickGrowth() {
 	s := prng.New(se.Seed, "growth")
 	switch {
 	case se.Members > 1:
-	case se.Turnover > 0 && s.Permille(850):
+	case se.MembershipChangeInterval > 0 && s.Permille(850):
 		se.GrowTo = 3 + 2*s.Weighted([]int{4, 1})
 	default:
-		se.Turnover = 0
+		se.MembershipChangeInterval = 0
 	}
 }

@@ -3,13 +3,13 @@ package setup
 import (
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickMigration makes some runs end with a migration to a shadow, and draws the shadow's limits.
 func (se *Setup) pickMigration() {
-	se.Moves = prng.New(se.Seed, "moves").Permille(120) && se.Kind == ""
-	if !se.Moves {
+	se.Migration = prng.New(se.Seed, "moves").Permille(120) && se.Kind == ""
+	if !se.Migration {
 		return
 	}
 	scaler, l := &limitScaler{seed: se.Seed, scaleRate: 750}, &se.Node.Limits

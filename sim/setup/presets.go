@@ -3,8 +3,8 @@ package setup
 import (
 	"time"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // preset turns the setup of a whole run into that of a focused one. It keeps the features that the
@@ -46,36 +46,36 @@ var presets = map[string]preset{
 				s.Load.ValueBytes = 800 << rng.Intn(3)
 			}
 			if rng.Permille(300) {
-				s.Faults["memory limit"] = s.Trouble / 4 // a snapshot is then spooled
+				s.Faults["memory limit"] = s.FaultPhase / 4 // a snapshot is then spooled
 			}
 		},
 	},
 	KindMembership: {
-		suits: func(s *Setup) bool { return s.Turnover > 0 },
+		suits: func(s *Setup) bool { return s.MembershipChangeInterval > 0 },
 		others: []string{"death within a change", "death within a change", "crash", "restart",
 			"partition", "wipe", "damage", "old copy", "hurry", "recovery flags", "depose",
 			"second failure", "stray", "pause", "blackout", "broken transfer", "malformed"},
 		tune: func(s *Setup, rng *prng.Source) {
-			s.Turnover = s.Trouble / time.Duration(4+rng.Intn(12))
+			s.MembershipChangeInterval = s.FaultPhase / time.Duration(4+rng.Intn(12))
 			s.Node.HealthyAfter /= 4
 			if s.Node.RetainLog.For == 0 && prng.New(s.Seed, "wiped learners").Permille(250) {
-				s.Faults["wiped learner"] = s.Trouble / 8
+				s.Faults["wiped learner"] = s.FaultPhase / 8
 			}
 			s.Node.PromoteLearners = rng.Permille(600)
 			s.Load = LoadSetup{}
-			s.OpsMost /= 2
+			s.MaxOps /= 2
 			s.Think *= 2
 		},
 	},
 	KindClients: {
-		suits: func(s *Setup) bool { return s.Posts.Lines > 0 || s.Rough.On && s.Seed%8 == 0 },
+		suits: func(s *Setup) bool { return s.HTTP2Calls.Lines > 0 || s.Rough.On && s.Seed%8 == 0 },
 		others: []string{"restart", "restart", "hang", "partition", "pause", "depose", "crash",
 			"slow disk", "bad disk", "doze"},
 		tune: func(s *Setup, rng *prng.Source) {
 			s.Watchers++
 			if rng.Permille(600) {
-				s.Limits.LargeAnswer = int(rng.Between(300, 2000))
-				s.Faults["shortage of memory"] = s.Trouble / 4
+				s.Limits.LargeResponseBytes = int(rng.Between(300, 2000))
+				s.Faults["shortage of memory"] = s.FaultPhase / 4
 			}
 		},
 	},
@@ -87,10 +87,10 @@ var presets = map[string]preset{
 		tune: func(s *Setup, rng *prng.Source) {
 			s.useSmallFiles(rng, 500)
 			l := &s.Node.Limits
-			l.ShipInterval = rng.Duration(s.Trouble/30, s.Trouble/8)
-			l.SurveyInterval = rng.Duration(s.Trouble/6, s.Trouble)
-			l.BaseInterval = rng.Duration(s.Trouble/4, s.Trouble)
-			s.Node.BackupKeep = min(s.Node.BackupKeep, rng.Duration(time.Second, s.Trouble))
+			l.UploadInterval = rng.Duration(s.FaultPhase/30, s.FaultPhase/8)
+			l.SurveyInterval = rng.Duration(s.FaultPhase/6, s.FaultPhase)
+			l.FullBackupInterval = rng.Duration(s.FaultPhase/4, s.FaultPhase)
+			s.Node.BackupKeep = min(s.Node.BackupKeep, rng.Duration(time.Second, s.FaultPhase))
 		},
 	},
 }
@@ -100,7 +100,7 @@ var features = []func(*Setup) bool{
 	func(s *Setup) bool { return s.Users },
 	func(s *Setup) bool { return s.Mix.Alarms },
 	func(s *Setup) bool { return s.Lockers+s.Candidates > 0 },
-	func(s *Setup) bool { return s.Node.History != node.History{} },
+	func(s *Setup) bool { return s.Node.History != core.History{} },
 	func(s *Setup) bool { return true },
 	func(s *Setup) bool { return true },
 }
@@ -118,17 +118,17 @@ func (p preset) draw(seed uint64, kind string) Setup {
 	}
 	s.shorten(rng)
 	if kind != KindMembership {
-		s.Turnover = 0
+		s.MembershipChangeInterval = 0
 		s.GrowTo = 0
 		s.LateStarts = false
-		s.Infancy = false
+		s.EarlyFaults = false
 		s.OlderBuilds = s.OlderBuilds && rng.Permille(200)
 	}
 	if kind != KindBackup {
 		s.Backups = s.Backups && rng.Permille(300)
 	}
 	if kind != KindDisk && kind != KindCatchUp || prng.New(seed, "backpressure").Permille(600) {
-		s.Node.Limits.SwampedBytes = 0 // a tiny limit would excuse slow requests
+		s.Node.Limits.ValueBacklogBytes = 0 // a tiny limit would exempt slow requests
 	}
 	s.Seed = seed
 	p.drawFaults(&s, rng)
@@ -140,19 +140,19 @@ func (p preset) draw(seed uint64, kind string) Setup {
 // requests over a time in which the product's longer timeouts expire.
 func (se *Setup) shorten(rng *prng.Source) {
 	const ms = time.Millisecond
-	se.Trouble = rng.Duration(4*time.Second, 6*time.Second) << rng.Weighted([]int{5, 3, 2})
-	se.FaultSpeedup = int(30 * time.Second / se.Trouble)
+	se.FaultPhase = rng.Duration(4*time.Second, 6*time.Second) << rng.Weighted([]int{5, 3, 2})
+	se.FaultSpeedup = int(30 * time.Second / se.FaultPhase)
 	se.Clients = min(se.Clients, 3)
-	se.OpsMost = 2 * focusedRequests
-	se.Think = se.Trouble * time.Duration(se.Clients) / focusedRequests
-	se.Patience = min(se.Patience, se.Trouble/2)
-	se.Fair.DelayMost = min(se.Fair.DelayMost, rng.Duration(ms/2, 8*ms))
-	se.DiskMost = se.DiskLeast + rng.Duration(0, ms)
+	se.MaxOps = 2 * focusedRequests
+	se.Think = se.FaultPhase * time.Duration(se.Clients) / focusedRequests
+	se.Timeout = min(se.Timeout, se.FaultPhase/2)
+	se.Fair.MaxDelay = min(se.Fair.MaxDelay, rng.Duration(ms/2, 8*ms))
+	se.MaxDiskLatency = se.MinDiskLatency + rng.Duration(0, ms)
 	se.Node.CampaignAtStart = se.Node.CampaignAtStart || rng.Permille(700)
 	if !se.Mix.Alarms {
 		se.Node.AlarmQuota = 1 << 30 // only then may members watch their space
 	}
-	rate := int(focusedRequests*time.Second/se.Trouble) + 1
+	rate := int(focusedRequests*time.Second/se.FaultPhase) + 1
 	se.Load = LoadSetup{Rate: rate, PeakRate: 2 * rate, Burst: 1 << rng.Intn(4), Keys: 10,
 		ValueBytes: 100 << rng.Intn(5)}
 	if se.Mix.Alarms {
@@ -166,19 +166,19 @@ func (p preset) drawFaults(s *Setup, rng *prng.Source) {
 	s.Faults = Rates{}
 	for _, name := range []string{"way", "false alarm", "shortage of memory"} {
 		if drawn[name] > 0 {
-			s.Faults[name] = s.Trouble / 2
+			s.Faults[name] = s.FaultPhase / 2
 		}
 	}
 	for _, name := range p.always {
-		s.Faults[name] = s.Trouble / time.Duration(3+rng.Intn(4))
+		s.Faults[name] = s.FaultPhase / time.Duration(3+rng.Intn(4))
 	}
 	for range 1 + rng.Intn(3) {
-		s.Faults[p.others[rng.Intn(len(p.others))]] = s.Trouble / time.Duration(2+rng.Intn(3))
+		s.Faults[p.others[rng.Intn(len(p.others))]] = s.FaultPhase / time.Duration(2+rng.Intn(3))
 	}
 	if rng.Permille(500) {
-		s.Faults["ambush"] = s.Trouble / 4
+		s.Faults["ambush"] = s.FaultPhase / 4
 	}
-	if s.Ways {
+	if s.DialByAddress {
 		delete(s.Faults, "stray") // see pickDialing
 	}
 	if s.Node.RetainLog.For > 0 {

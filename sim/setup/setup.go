@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/prng"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Setup is the configuration that a seed draws before a run.
@@ -23,20 +23,20 @@ type Setup struct {
 	Members int
 	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
 	GrowTo int
-	// Chance, if not 0, is the salt for World.ByPlace, which derives the world's random draws from
-	// location and time.
-	Chance uint64
+	// Salt, if not 0, is the salt for World.KeyByLocation, which derives the world's random draws
+	// from location and time.
+	Salt uint64
 	// Drift is how many microseconds per second each member's clock gains.
 	Drift []int64
 	// Node is every member's configuration, except for its identity.
-	Node node.Config
+	Node core.Config
 
-	Clients  int
-	Patience time.Duration // a client's request timeout
-	Think    time.Duration // mean time between a response and a client's next request
-	OpsMost  int           // total successful requests after which the faults end
-	Mix      workload.Mix  // distribution of the clients' requests
-	Limits   call.Limits   // of requests, at every member
+	Clients int
+	Timeout time.Duration // a client's request timeout
+	Think   time.Duration // mean time between a response and a client's next request
+	MaxOps  int           // total successful requests after which the faults end
+	Mix     workload.Mix  // distribution of the clients' requests
+	Limits  call.Limits   // of requests, at every member
 	// Watchers, Holders (of leases), Lockers and Candidates (of an election) count additional
 	// clients.
 	Watchers, Holders, Lockers, Candidates int
@@ -48,19 +48,19 @@ type Setup struct {
 	// fault phase.
 	ClientLoss int
 
-	// Trouble is the maximum length of the fault phase.
-	Trouble time.Duration
-	Fair    world.Weather // network conditions without faults
-	Faults  Rates
+	// FaultPhase is the maximum length of the fault phase.
+	FaultPhase time.Duration
+	Fair       world.LinkConditions // network conditions without faults
+	Faults     Rates
 	// FaultSpeedup, if not 0, divides the drawn durations of faults and of downtimes.
 	FaultSpeedup int
 	// Asked, if not 0, is how many members the clients use. The others propose nothing until they
 	// lead, so they leave no trace in the state.
 	Asked int
-	// Doubts raises occasional CORRUPT alarms in a run with a quota.
-	Doubts bool
-	// Echoes adds clients that read a written key immediately at another member.
-	Echoes bool
+	// CorruptAlarms raises occasional CORRUPT alarms in a run with a quota.
+	CorruptAlarms bool
+	// ReadAfterWrite adds clients that read a written key immediately at another member.
+	ReadAfterWrite bool
 	// Drains lets calls finish before a graceful stop. Otherwise the drain has no time.
 	Drains bool
 	// WatchersRetry makes the watchers identify as clientv3.
@@ -72,15 +72,15 @@ type Setup struct {
 	Users        bool
 	TokenTTL     time.Duration
 	SignedTokens bool
-	// LateStarts, OlderBuilds and Infancy allow the seed to start members late, run older builds,
-	// and wipe an initial member in the first seconds.
-	LateStarts, OlderBuilds, Infancy bool
-	// Ways makes members dial each other by address. Otherwise messages are routed by member id.
-	Ways bool
-	// Turnover is the mean time between membership changes, or 0 for none.
-	Turnover time.Duration
-	// DiskLeast and DiskMost bound the latency of a WAL write.
-	DiskLeast, DiskMost time.Duration
+	// LateStarts, OlderBuilds and EarlyFaults allow the seed to start members late, run older
+	// builds, and wipe an initial member in the first seconds.
+	LateStarts, OlderBuilds, EarlyFaults bool
+	// DialByAddress makes members dial each other by address. Otherwise messages are routed by member id.
+	DialByAddress bool
+	// MembershipChangeInterval is the mean time between membership changes, or 0 for none.
+	MembershipChangeInterval time.Duration
+	// MinDiskLatency and MaxDiskLatency bound the latency of a WAL write.
+	MinDiskLatency, MaxDiskLatency time.Duration
 	// TightDisks leaves no free space to retain WAL for other members.
 	TightDisks bool
 	// Joined is the permille of events after which a member's turn stays open briefly for more
@@ -92,12 +92,12 @@ type Setup struct {
 	Lag LagSetup
 	// Backups enables continuous backup to a bucket.
 	Backups bool
-	// Moves ends the run with a migration to a shadow.
-	Moves bool
+	// Migration ends the run with a migration to a shadow.
+	Migration bool
 	// Floods lets a client overload the members after the faults end.
 	Floods bool
-	// Posts configures calls over HTTP/2.
-	Posts PostSetup
+	// HTTP2Calls configures calls over HTTP/2.
+	HTTP2Calls HTTP2Setup
 	// Rough configures interleaved calls and misbehaving clients.
 	Rough RoughSetup
 	// Watches holds the limits of watch streams.
@@ -108,8 +108,8 @@ type Setup struct {
 	Scaled []string
 }
 
-// DriftMost is the maximum clock drift, in microseconds per second.
-const DriftMost = 30_000
+// MaxDrift is the maximum clock drift, in microseconds per second.
+const MaxDrift = 30_000
 
 // Draw draws a setup. Each kind of fault is off in some seeds, as one fault can mask another.
 func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults) }
@@ -118,10 +118,10 @@ func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults) }
 func draw(seed uint64, kind string, faults []Rate) Setup {
 	s := prng.New(seed, "setup")
 	c := Setup{Seed: seed, Kind: kind, Faults: make(Rates), LateStarts: true, OlderBuilds: true,
-		Infancy: true}
+		EarlyFaults: true}
 	c.Members = []int{1, 3, 5}[s.Weighted([]int{4, 12, 4})]
 	for range c.Members {
-		c.Drift = append(c.Drift, s.Between(-DriftMost, DriftMost))
+		c.Drift = append(c.Drift, s.Between(-MaxDrift, MaxDrift))
 	}
 	c.Node = pickNode(s)
 	if rng := prng.New(seed, "catch up"); rng.Permille(300) {
@@ -142,9 +142,9 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	c.pickHistoryMemory()
 	c.pickHTTP2()
 	c.Clients = 2 + s.Intn(5)
-	c.Patience = s.Duration(500*time.Millisecond, 8*time.Second)
+	c.Timeout = s.Duration(500*time.Millisecond, 8*time.Second)
 	c.ClientLoss = s.Intn(30)
-	c.OpsMost = 250 + s.Intn(500)
+	c.MaxOps = 250 + s.Intn(500)
 	c.Mix = workload.PickMix(s)
 	c.pickRequestLimits()
 	c.pickAutoCompaction()
@@ -154,20 +154,20 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	c.Holders = s.Weighted([]int{3, 3, 2})
 	c.Lockers = []int{0, 2, 3, 4}[s.Weighted([]int{5, 2, 2, 1})]
 	c.Candidates = []int{0, 2, 3}[s.Weighted([]int{5, 2, 1})]
-	c.Trouble = s.Duration(40*time.Second, 120*time.Second)
+	c.FaultPhase = s.Duration(40*time.Second, 120*time.Second)
 	rotationInterval := c.pickLeaderRotation()
 	// Spread the requests over the fault phase.
-	c.Think = max(10*time.Millisecond, c.Trouble*time.Duration(c.Clients)/time.Duration(c.OpsMost)-c.Node.TickInterval)
-	c.Fair = world.Weather{DelayLeast: 100 * time.Microsecond, DelayMost: s.Duration(300*time.Microsecond, 20*time.Millisecond),
+	c.Think = max(10*time.Millisecond, c.FaultPhase*time.Duration(c.Clients)/time.Duration(c.MaxOps)-c.Node.TickInterval)
+	c.Fair = world.LinkConditions{MinDelay: 100 * time.Microsecond, MaxDelay: s.Duration(300*time.Microsecond, 20*time.Millisecond),
 		Tail: 5, DelayTail: 100 * time.Millisecond, BulkBytesPerSecond: 10 << 20}
 	if s.Permille(500) {
 		c.Fair.Loss, c.Fair.Repeat, c.Fair.Reorder = s.Intn(20), s.Intn(20), s.Intn(100)
 	}
-	c.DiskLeast = s.Duration(20*time.Microsecond, time.Millisecond)
-	c.DiskMost = c.DiskLeast + s.Duration(0, 8*time.Millisecond)
+	c.MinDiskLatency = s.Duration(20*time.Microsecond, time.Millisecond)
+	c.MaxDiskLatency = c.MinDiskLatency + s.Duration(0, 8*time.Millisecond)
 	if s.Permille(150) {
 		// A spinning disk. A latency near the election timeout would let no election finish.
-		c.DiskMost += s.Duration(0, c.Node.TickInterval*time.Duration(c.Node.ElectionTicks)/8)
+		c.MaxDiskLatency += s.Duration(0, c.Node.TickInterval*time.Duration(c.Node.ElectionTicks)/8)
 		// A lagging follower writes a snapshot in hundreds of small chunks. On an even slower disk,
 		// that alone would reach its deadline.
 		c.Lag.Slowness = 100
@@ -179,7 +179,7 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	if rotationInterval > 0 {
 		delete(c.Faults, "restart") // see pickHTTP2
 		c.Faults["depose"] = rotationInterval
-		c.OpsMost *= 2 // nearly all requests succeed, and the run must outlast its leases
+		c.MaxOps *= 2 // nearly all requests succeed, and the run must outlast its leases
 		c.pickSwarm(faults)
 		return c
 	}
@@ -229,14 +229,14 @@ func (se *Setup) pickLeaderRotation() time.Duration {
 	if !s.Permille(120) || se.Members == 1 || se.Kind != "" {
 		return 0
 	}
-	se.Trouble, se.LongLeases, se.Holders = s.Duration(140*time.Second, 220*time.Second), true, 2+s.Intn(3)
+	se.FaultPhase, se.LongLeases, se.Holders = s.Duration(140*time.Second, 220*time.Second), true, 2+s.Intn(3)
 	return s.Duration(12*time.Second, 20*time.Second)
 }
 
 // pickNode draws limits far below production's, so that a short run has WAL rotation, snapshots,
 // members too far behind for the log, and full queues.
-func pickNode(s *prng.Source) node.Config {
-	return node.Config{
+func pickNode(s *prng.Source) core.Config {
+	return core.Config{
 		TickInterval:    s.Duration(50*time.Millisecond, 100*time.Millisecond),
 		ElectionTicks:   5 + s.Intn(8),
 		DisablePreVote:  s.Permille(150),
@@ -255,16 +255,16 @@ func pickNode(s *prng.Source) node.Config {
 const ClusterToken = "detcd-simulation"
 
 // Bootstrap returns the initial members and the cluster id.
-func (se *Setup) Bootstrap() (peers []node.Peer, cluster uint64) {
+func (se *Setup) Bootstrap() (peers []core.Peer, cluster uint64) {
 	var ids []port.MemberID
 	for i := range se.Members {
 		name := "m" + strconv.Itoa(i)
 		urls := []string{"http://" + name + ".simulated:2380"}
-		id := node.MemberIDFor(urls, ClusterToken)
+		id := core.MemberIDFor(urls, ClusterToken)
 		ids = append(ids, id)
-		peers = append(peers, node.Peer{ID: id, Name: name, PeerURLs: urls})
+		peers = append(peers, core.Peer{ID: id, Name: name, PeerURLs: urls})
 	}
-	return peers, node.ClusterIDFor(ids)
+	return peers, core.ClusterIDFor(ids)
 }
 
 // ElectionTimeout returns the minimum time without a leader before a member campaigns.

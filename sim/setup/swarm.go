@@ -1,8 +1,10 @@
 package setup
 
-import "github.com/detcd/detcd/sim/prng"
+import (
+	"github.com/detcd/detcd/sim/world/prng"
+)
 
-// A run with every feature hides bugs: one fault excuses the effects of another, and a busy client
+// A run with every feature hides bugs: one fault explains the effects of another, and a busy client
 // keeps the system from going idle. So each seed disables features at random. Many runs keep only a
 // few, and each feature is sometimes the only one of its kind (Groce et al., "Swarm Testing",
 // 2012).
@@ -25,7 +27,7 @@ func (se *Setup) faultKinds(faults []Rate) []feature {
 	w := &se.Fair
 	return append(se.optionalFaults(faults),
 		newFeature("late starts", &se.LateStarts),
-		newFeature("perilous infancy", &se.Infancy),
+		newFeature("perilous infancy", &se.EarlyFaults),
 		newFeature("older builds", &se.OlderBuilds),
 		newFeature("messages lost", &w.Loss),
 		newFeature("messages repeated", &w.Repeat),

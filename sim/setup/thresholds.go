@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pickThresholds lowers some or all of the core's thresholds in over half of the runs.
@@ -18,7 +18,7 @@ func (se *Setup) pickThresholds() {
 	var drawn []string
 	for _, t := range mark.Thresholds() {
 		value := 0
-		scale(scaler, t.Name, &value, t.Least, t.Production)
+		scale(scaler, t.Name, &value, t.Min, t.Production)
 		if value != 0 {
 			drawn = append(drawn, fmt.Sprintf("%s=%d", t.Name, value))
 		}
@@ -44,9 +44,9 @@ func (se *Setup) ApplyThresholds() (restore func(), err error) {
 			return restore, fmt.Errorf("no threshold is named %q; remove it from the plan", name)
 		}
 		value, err := strconv.Atoi(text)
-		if err != nil || value < all[i].Least {
+		if err != nil || value < all[i].Min {
 			return restore, fmt.Errorf("the threshold %s needs a number of at least %d, not %q",
-				name, all[i].Least, text)
+				name, all[i].Min, text)
 		}
 		undo = append(undo, all[i].Set(value))
 	}

@@ -37,7 +37,7 @@ func Small(o sim.Options, newTrial func(kind string) Trial, shouldStop func() bo
 func Bounded(
 	o sim.Options, maxRuns int, newTrial func(kind string) Trial, shouldStop func() bool,
 ) (*plan.Plan, error) {
-	o.Noted = o.Plan == nil
+	o.RecordPlan = o.Plan == nil
 	r := sim.Simulate(o)
 	if r.Failure == nil {
 		return nil, fmt.Errorf("the run does not fail: %s", r.Line())
@@ -47,7 +47,7 @@ func Bounded(
 	}
 	try, p := newTrial(r.Failure.Kind()), o.Plan
 	if p == nil {
-		p = r.Noted
+		p = r.RecordedPlan
 		if try([]*plan.Plan{p}) < 0 {
 			return nil, fmt.Errorf("seed %d violates %q, but its recorded plan does not: "+
 				"the failure depends on a choice that plans cannot express yet", o.Seed, r.Failure.Kind())
@@ -59,8 +59,8 @@ func Bounded(
 	s := &shrinker{failureKind: r.Failure.Kind(), plan: p, try: try}
 	s.shouldStop = func() bool { return s.runs >= maxRuns || shouldStop() }
 	s.recordRequests = func(p *plan.Plan) map[string][]plan.Event {
-		recording := sim.Options{Plan: p, Noted: true, Mixed: o.Mixed, Without: o.Without}
-		return sim.Simulate(recording).Noted.Spare
+		recording := sim.Options{Plan: p, RecordPlan: true, Mixed: o.Mixed, Without: o.Without}
+		return sim.Simulate(recording).RecordedPlan.Spare
 	}
 	p = s.shrink()
 	p.Until = 0
@@ -93,7 +93,7 @@ func (s *shrinker) shrink() *plan.Plan {
 		s.shortenGaps()
 		s.deltaDebug(len(s.plan.Set), func(p *plan.Plan, from, to int) { p.Set = slices.Delete(p.Set, from, to) })
 		s.dropThresholds()
-		s.reduceCounts(defaultChanceTrials)
+		s.reduceCounts(defaultSaltTrials)
 		s.halveSettings()
 		s.simplifyChoices()
 		s.simplifyRequests()
@@ -122,17 +122,17 @@ func runsAfterFaults(name string) bool {
 // useKeyedRandomness derives randomness from each draw's location and time instead of streams, if
 // the failure persists. Removing an event then disturbs the others less.
 func (s *shrinker) useKeyedRandomness() {
-	if s.setting("Chance") != "0" {
+	if s.setting("Salt") != "0" {
 		return
 	}
 	var plans []*plan.Plan
 	for number := range keyedRandomnessTrials {
-		plans = append(plans, s.withSetting("Chance", number+1))
+		plans = append(plans, s.withSetting("Salt", number+1))
 	}
 	s.adoptFirstFailing(plans...)
 }
 
-// keyedRandomnessTrials is the number of Setup.Chance values to try.
+// keyedRandomnessTrials is the number of Setup.Salt values to try.
 const keyedRandomnessTrials = 24
 
 type shrinker struct {
@@ -269,16 +269,16 @@ func (s *shrinker) setting(path string) string {
 	return ""
 }
 
-// shortenFaultPhase ends the fault phase (the setting Trouble) earlier, and drops the events after
-// its end.
+// shortenFaultPhase ends the fault phase (the setting FaultPhase) earlier, and drops the events
+// after its end.
 func (s *shrinker) shortenFaultPhase() {
-	faultPhase, err := time.ParseDuration(s.setting("Trouble"))
+	faultPhase, err := time.ParseDuration(s.setting("FaultPhase"))
 	if err != nil {
 		return
 	}
 	for step := faultPhase / 2; step > time.Second && !s.shouldStop(); step /= 2 {
 		end := faultPhase - step
-		p := s.withSetting("Trouble", end.Round(time.Millisecond))
+		p := s.withSetting("FaultPhase", end.Round(time.Millisecond))
 		p.Events = slices.DeleteFunc(p.Events, func(e plan.Event) bool { return e.At > end })
 		if s.adoptFirstFailing(p) {
 			faultPhase = end
@@ -320,15 +320,15 @@ func (s *shrinker) inlineParts() {
 // may itself violate lockInvariants.
 func (s *shrinker) canInline(part string) bool {
 	switch part {
-	case actor.ExecutionerPart:
+	case actor.WaiterRevokerPart:
 		return false
-	case actor.TurnoverPart:
+	case actor.MembershipChangePart:
 		return true
-	case "lockers", "candidates", "sharers", actor.CalmClients:
+	case "lockers", "candidates", "sharers", actor.FaultFreeClients:
 		return !slices.Contains(lockInvariants, s.failureKind)
 	}
 	// With membership changes, replayed requests may settle later than real clients (seed 56).
-	return s.failureKind != "liveness" || s.setting("Turnover") == ""
+	return s.failureKind != "liveness" || s.setting("MembershipChangeInterval") == ""
 }
 
 // lockInvariants hold only if clients follow the lock and election protocols.
@@ -352,9 +352,9 @@ func (s *shrinker) extendFaultPhase(p *plan.Plan) *plan.Plan {
 	saved := s.plan
 	defer func() { s.plan = saved }()
 	s.plan = p
-	faultPhase, err := time.ParseDuration(s.setting("Trouble"))
+	faultPhase, err := time.ParseDuration(s.setting("FaultPhase"))
 	if n := len(p.Events); n > 0 && (err != nil || faultPhase < p.Events[n-1].At) {
-		p = s.withSetting("Trouble", p.Events[n-1].At+time.Second)
+		p = s.withSetting("FaultPhase", p.Events[n-1].At+time.Second)
 	}
 	p.With = slices.DeleteFunc(p.With, runsAfterFaults)
 	return p
@@ -369,7 +369,7 @@ func (s *shrinker) reduceCounts(trials int) {
 		if current, err := strconv.Atoi(cmp.Or(s.setting("Members"), "3")); err != nil || current <= members {
 			break
 		}
-		if s.adoptFirstFailing(s.chanceVariants(s.withSetting("Members", members), trials)...) {
+		if s.adoptFirstFailing(s.saltVariants(s.withSetting("Members", members), trials)...) {
 			break
 		}
 	}
@@ -399,7 +399,7 @@ func (s *shrinker) halveSettings() {
 	for _, line := range slices.Clone(s.plan.Set) {
 		path, text, _ := strings.Cut(line, " ")
 		n, err := strconv.Atoi(text)
-		if err != nil || path == "Seed" || path == "Chance" || path == "Members" {
+		if err != nil || path == "Seed" || path == "Salt" || path == "Members" {
 			continue
 		}
 		for n > 1 && s.adoptFirstFailing(s.withSetting(path, n/2)) {
@@ -455,8 +455,8 @@ const minGap = 200 * time.Millisecond
 func (s *shrinker) shiftEarlier(i int, delta time.Duration) *plan.Plan {
 	delta = delta.Round(time.Millisecond)
 	p := s.modified(func(*plan.Plan) {})
-	if faultPhase, err := time.ParseDuration(s.setting("Trouble")); err == nil {
-		p = s.withSetting("Trouble", faultPhase-delta)
+	if faultPhase, err := time.ParseDuration(s.setting("FaultPhase")); err == nil {
+		p = s.withSetting("FaultPhase", faultPhase-delta)
 	}
 	for ; i < len(p.Events); i++ {
 		p.Events[i].At -= delta

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/plan"
 )
@@ -14,7 +14,7 @@ import (
 // The failure needs a pause of m1 and, later, a certain put. All else goes.
 func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 	var text strings.Builder
-	text.WriteString("set Chance 0\nset Members 5\nset Trouble 1m40s\nset Lockers 3\nset Node.ElectionTicks 7\nwith calm\nwith lockers\n")
+	text.WriteString("set Salt 0\nset Members 5\nset FaultPhase 1m40s\nset Lockers 3\nset Node.ElectionTicks 7\nwith calm\nwith lockers\n")
 	for i := range 90 {
 		fmt.Fprintf(&text, "%ds client who=%d at=m1 there=2ms PutRequest key:\"k%02d\" value:\"1\"\n", i, i%4, i)
 		fmt.Fprintf(&text, "%d.5s pause who=m%d for=2s\n", i, i%5)
@@ -48,7 +48,7 @@ func TestShrink_LeavesWhatTheFailureNeeds(t *testing.T) {
 
 // Workers run plans beyond the first failing one, which must not change the result.
 func TestBounded_GivesOnePlanOnAnyMachine(t *testing.T) {
-	text := "set Trouble 20s\n19s crash who=nobody\n"
+	text := "set FaultPhase 20s\n19s crash who=nobody\n"
 	for i := range 18 {
 		text += fmt.Sprintf("%ds pause who=m%d for=1s\n", i, i%3)
 	}
@@ -88,22 +88,22 @@ func TestBounded_GivesOnePlanOnAnyMachine(t *testing.T) {
 }
 
 // Lines with what clients have asked for take the clients' place when a failure is made small. They
-// must break no promise by themselves, but for those of which canInline knows.
-func TestPlan_ToldClientsKeepTheRules(t *testing.T) {
+// must violate no invariant by themselves, but for those of which canInline knows.
+func TestPlan_PlannedClientsKeepTheRules(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	seeds := uint64(2)
 	if suite.Nightly() {
 		seeds = toldSeeds
 	}
 	for seed := uint64(1); seed <= seeds; seed++ {
-		r := sim.Simulate(sim.Options{Seed: seed, Noted: true})
-		s := &shrinker{plan: r.Noted, shouldStop: func() bool { return false },
+		r := sim.Simulate(sim.Options{Seed: seed, RecordPlan: true})
+		s := &shrinker{plan: r.RecordedPlan, shouldStop: func() bool { return false },
 			recordRequests: func(p *plan.Plan) map[string][]plan.Event { return p.Spare }}
 		s.try = func(plans []*plan.Plan) int {
 			for _, p := range plans {
 				r := sim.Simulate(sim.Options{Plan: p})
 				if r.Failure != nil && !slices.Contains(lockInvariants, r.Failure.Kind()) {
-					t.Errorf("seed %d, with its clients told: %s: %v", seed, r.Failure.Promise, r.Failure)
+					t.Errorf("seed %d, with its clients told: %s: %v", seed, r.Failure.Invariant, r.Failure)
 				}
 			}
 			return 0

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/sim"
-	"github.com/detcd/detcd/sim/internal/verdict"
+	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/setup"
 )
@@ -15,7 +15,7 @@ import (
 func isSmall(p *plan.Plan) bool {
 	c, err := p.Setup()
 	requests, faults := countEvents(p)
-	return err == nil && c.Members <= 3 && requests <= 6 && faults <= 3 && len(partsOfKind(p, sim.Asks)) == 0
+	return err == nil && c.Members <= 3 && requests <= 6 && faults <= 3 && len(partsOfKind(p, sim.RequestPart)) == 0
 }
 
 // countEvents counts a plan's client requests and faults.
@@ -25,7 +25,7 @@ func countEvents(p *plan.Plan) (requests, faults int) {
 			requests++
 		}
 	}
-	return requests, len(p.Events) - requests + len(partsOfKind(p, sim.Strikes))
+	return requests, len(p.Events) - requests + len(partsOfKind(p, sim.FaultPart))
 }
 
 // partsOfKind returns the names of the plan's parts of a kind.
@@ -48,7 +48,7 @@ func Size(p *plan.Plan) string {
 	requests, faults := countEvents(p)
 	text := fmt.Sprintf("%d members, %d requests, %d faults", c.Members, requests, faults)
 	var others []string
-	for _, name := range partsOfKind(p, sim.Asks) {
+	for _, name := range partsOfKind(p, sim.RequestPart) {
 		if name != "load" {
 			others = append(others, verdict.Term(name))
 		}

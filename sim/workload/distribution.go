@@ -155,9 +155,9 @@ var (
 	valueSizes = distribution{
 		{"empty", 2, exactly(0)},
 		{"short", 140, between(1, 16)},
-		{"long", 60, func(g *Generator) (int64, int64) { return 17, int64(g.mix.ValueMost) }},
+		{"long", 60, func(g *Generator) (int64, int64) { return 17, int64(g.mix.MaxValue) }},
 		{"near the request size limit", 1, func(g *Generator) (int64, int64) {
-			return int64(g.mix.RequestMost) - 60, int64(g.mix.RequestMost) + 20
+			return int64(g.mix.MaxRequest) - 60, int64(g.mix.MaxRequest) + 20
 		}},
 	}
 
@@ -166,12 +166,12 @@ var (
 		{"none", 12, exactly(0)},
 		{"one", 56, exactly(1)},
 		{"some", 30, between(2, 3)},
-		{"near the limit", 2, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
+		{"near the limit", 2, func(g *Generator) (int64, int64) { return int64(g.mix.MaxTxn) - 1, int64(g.mix.MaxTxn) + 1 }},
 	}
 	operations = distribution{
 		{"none", 12, exactly(0)},
 		{"one", 45, exactly(1)},
 		{"some", 42, between(2, 3)},
-		{"near the limit", 1, func(g *Generator) (int64, int64) { return int64(g.mix.TxnMost) - 1, int64(g.mix.TxnMost) + 1 }},
+		{"near the limit", 1, func(g *Generator) (int64, int64) { return int64(g.mix.MaxTxn) - 1, int64(g.mix.MaxTxn) + 1 }},
 	}
 )

@@ -130,11 +130,11 @@ var fields = map[protoreflect.FullName]fieldSpec{
 	"detcd.v1.ActivityRequest.seconds":       {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.ActivityRequest.others":        {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.ActivityRequest.events":        {drawnIn: "sim/actor/inspector.go"},
-	"detcd.v1.ShadowCommand.action":          {drawnIn: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.deadline_ms":     {drawnIn: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.stopped_members": {drawnIn: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.step":            {drawnIn: "sim/shadow/operator.go"},
-	"detcd.v1.ShadowCommand.bump_revision":   {drawnIn: "sim/shadow/operator.go"},
+	"detcd.v1.ShadowCommand.action":          {drawnIn: "sim/scenario/migration/operator.go"},
+	"detcd.v1.ShadowCommand.deadline_ms":     {drawnIn: "sim/scenario/migration/operator.go"},
+	"detcd.v1.ShadowCommand.stopped_members": {drawnIn: "sim/scenario/migration/operator.go"},
+	"detcd.v1.ShadowCommand.step":            {drawnIn: "sim/scenario/migration/operator.go"},
+	"detcd.v1.ShadowCommand.bump_revision":   {drawnIn: "sim/scenario/migration/operator.go"},
 
 	// Users and roles
 	"etcdserverpb.AuthUserAddRequest.name":                      {drawnIn: "sim/actor/administrator.go"},

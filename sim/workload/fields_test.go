@@ -8,9 +8,9 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/node/inspectpb"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // apiServices are etcd's and detcd's own, as the protocol's files describe them.
@@ -66,7 +66,7 @@ func TestFields_EveryFieldOfTheAPIHasItsEntry(t *testing.T) {
 	}
 }
 
-// What the table promises comes true: among many requests each field has a value of each kind.
+// What the table declares comes true: among many requests each field has a value of each kind.
 func TestFields_VaryAsTheTableSays(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	got := map[protoreflect.FullName]map[string]int{}
@@ -99,7 +99,7 @@ func TestFields_VaryAsTheTableSays(t *testing.T) {
 		walk(m)
 	}
 	mix := PickMix(prng.New(1, "fields"))
-	mix.Groups, mix.Keys, mix.NestMost, mix.TxnMost, mix.RequestMost = 3, 30, 2, 12, 8<<10
+	mix.Groups, mix.Keys, mix.MaxNesting, mix.MaxTxn, mix.MaxRequest = 3, 30, 2, 12, 8<<10
 	g := New(mix, prng.New(1, "requests"))
 	const requests = 60_000
 	for range requests {

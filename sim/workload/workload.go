@@ -19,7 +19,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Mix is the distribution of a run's requests. The first fields are relative weights. Past is a
@@ -28,11 +28,11 @@ type Mix struct {
 	Put, Get, Range, Delete, DeleteRange, Txn, Past, Stale, Compact, Grant, Revoke, Stream, Maintain int
 
 	Groups, Keys int // groups of keys, and keys in each
-	ValueMost    int // maximum value size, with rare exceptions; most are small
-	NestMost     int // maximum nesting of transactions
-	// TxnMost and RequestMost are the members' limits on operations per transaction and bytes per
+	MaxValue     int // maximum value size, with rare exceptions; most are small
+	MaxNesting   int // maximum nesting of transactions
+	// MaxTxn and MaxRequest are the members' limits on operations per transaction and bytes per
 	// request.
-	TxnMost, RequestMost int
+	MaxTxn, MaxRequest int
 	// Alarms allows raising alarms, as an operator clears them.
 	Alarms bool
 }
@@ -40,7 +40,7 @@ type Mix struct {
 // PickMix draws a mix.
 func PickMix(s *prng.Source) Mix {
 	m := Mix{Put: 30, Get: 25, Range: 10, Delete: 6, DeleteRange: 3, Txn: 16, Past: 4, Stale: 6, Compact: 2, Grant: 4, Revoke: 1, Stream: 3, Maintain: 3,
-		Groups: 1 + s.Intn(3), Keys: 2 + s.Intn(6), ValueMost: 1500, NestMost: s.Intn(3), TxnMost: 128, RequestMost: 1536 << 10}
+		Groups: 1 + s.Intn(3), Keys: 2 + s.Intn(6), MaxValue: 1500, MaxNesting: s.Intn(3), MaxTxn: 128, MaxRequest: 1536 << 10}
 	switch s.Weighted([]int{4, 1, 1, 1, 1}) {
 	case 1:
 		m.Put = 100
@@ -58,7 +58,7 @@ func PickMix(s *prng.Source) Mix {
 		m.Past = 20
 	}
 	if s.Permille(250) {
-		m.ValueMost = 6000 // more than a page: writes of many sectors
+		m.MaxValue = 6000 // more than a page: writes of many sectors
 	}
 	return m
 }
@@ -123,7 +123,7 @@ func (g *Generator) Next(known Known) Request {
 	case 4:
 		r.Message = g.deleteRange(group)
 	case 5:
-		r.Message = g.txn(group, m.NestMost)
+		r.Message = g.txn(group, m.MaxNesting)
 	case 6:
 		r.Message = g.rangeRequest(group, pastRevisions)
 	case 7:

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Bucket implements port.Bucket. It belongs to no host, so it survives all crashes.
 type Bucket struct {
-	// Trouble holds the active faults.
-	Trouble BucketTrouble
+	// Faults holds the active faults.
+	Faults BucketFaults
 	// Changed, if not nil, is called when an object of stored bytes is created, or one is removed
 	// (gone). Overwrites are not reported.
 	Changed func(name string, stored int64, gone bool)
@@ -29,20 +29,20 @@ type Bucket struct {
 	lanes   []*bucketLane
 }
 
-// BucketTrouble describes a bucket's faults. The zero value means none.
-type BucketTrouble struct {
+// BucketFaults describes a bucket's faults. The zero value means none.
+type BucketFaults struct {
 	// Away fails every call. Full fails every upload at its first write.
 	Away, Full bool
 	// LostAnswers is the permille of updates that take effect but return an error. Such an update
 	// is delayed by up to Late.
 	LostAnswers int
 	Late        time.Duration
-	// Slow is the maximum latency that is added to BucketTakes.
+	// Slow is the maximum latency that is added to MaxBucketLatency.
 	Slow time.Duration
 }
 
-// BucketTakes is the maximum latency of a job on a healthy bucket.
-const BucketTakes = 50 * time.Millisecond
+// MaxBucketLatency is the maximum latency of a job on a healthy bucket.
+const MaxBucketLatency = 50 * time.Millisecond
 
 var (
 	errBucketUnavailable = errors.New("the bucket is away")
@@ -64,9 +64,9 @@ func (b *Bucket) Take(src *Bucket) {
 func (b *Bucket) Put(name string, write func(io.Writer) error) (int64, error) {
 	var content bytes.Buffer
 	dst := io.Writer(&content)
-	if b.Trouble.Away {
+	if b.Faults.Away {
 		return 0, errBucketUnavailable
-	} else if b.Trouble.Full {
+	} else if b.Faults.Full {
 		dst = fullBucket{}
 	}
 	if err := write(dst); err != nil {
@@ -81,7 +81,7 @@ func (fullBucket) Write([]byte) (int, error) { return 0, errBucketFull }
 
 // Remove implements port.Bucket.
 func (b *Bucket) Remove(name string) error {
-	if b.Trouble.Away {
+	if b.Faults.Away {
 		return errBucketUnavailable
 	}
 	return b.update(name, nil)
@@ -90,11 +90,11 @@ func (b *Bucket) Remove(name string) error {
 // update stores an object, or removes it if content is nil. If the response is lost, the update may
 // take effect after the return.
 func (b *Bucket) update(name string, content []byte) error {
-	if !b.rng.Permille(b.Trouble.LostAnswers) {
+	if !b.rng.Permille(b.Faults.LostAnswers) {
 		b.Set(name, content)
 		return nil
 	}
-	b.w.After(b.rng.Duration(0, b.Trouble.Late), Fault, func() { b.Set(name, content) })
+	b.w.After(b.rng.Duration(0, b.Faults.Late), Fault, func() { b.Set(name, content) })
 	return errResponseLost
 }
 
@@ -116,7 +116,7 @@ func (b *Bucket) Set(name string, content []byte) {
 // Get implements port.Bucket.
 func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 	switch {
-	case b.Trouble.Away:
+	case b.Faults.Away:
 		return nil, errBucketUnavailable
 	case b.objects[name] == nil:
 		return nil, fmt.Errorf("%s: %w", name, port.ErrNotExist)
@@ -126,7 +126,7 @@ func (b *Bucket) Get(name string) (io.ReadCloser, error) {
 
 // List implements port.Bucket.
 func (b *Bucket) List(prefix, after string, visit func(string, int64) bool) error {
-	if b.Trouble.Away {
+	if b.Faults.Away {
 		return errBucketUnavailable
 	}
 	for _, name := range b.names {
@@ -162,9 +162,9 @@ type bucketLane struct {
 func (l *bucketLane) processExited() bool { return !l.host.Up() || l.host.Epoch() != l.epoch }
 
 func (l *bucketLane) Run(work, done func()) {
-	// A latency spike multiplies the wait by up to 11, and must still fit in BucketTakes.
-	l.lane.SetWait(l.bucket.rng.Duration(time.Millisecond, BucketTakes/11) +
-		l.bucket.rng.Duration(0, l.bucket.Trouble.Slow))
+	// A latency spike multiplies the wait by up to 11, and must still fit in MaxBucketLatency.
+	l.lane.SetWait(l.bucket.rng.Duration(time.Millisecond, MaxBucketLatency/11) +
+		l.bucket.rng.Duration(0, l.bucket.Faults.Slow))
 	l.jobs++
 	l.lane.Run(work, func() {
 		l.jobs--

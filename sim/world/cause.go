@@ -8,8 +8,8 @@ import "time"
 // Cause returns the cause of the current event, or 0.
 func (w *World) Cause() uint32 { return w.cause }
 
-// Because sets the cause for the rest of this event.
-func (w *World) Because(cause uint32) { w.cause = cause }
+// SetCause sets the cause for the rest of this event.
+func (w *World) SetCause(cause uint32) { w.cause = cause }
 
 // Arrives returns the arrival time of the last message sent, or 0 if it is lost.
 func (n *Net) Arrives() time.Duration { return time.Duration(n.lastArrival) }

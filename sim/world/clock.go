@@ -62,7 +62,7 @@ func (c *Clock) After(d time.Duration, fn func()) {
 	}
 	// Convert d to true time. Round up, so that a timer never fires early.
 	wait := mulDiv(int64(d), million, million+h.drift) + 1
-	late := h.w.PlaceOf(h.rng, 1<<16|uint64(h.index)).Between(0, int64(200*time.Microsecond))
+	late := h.w.SourceAt(h.rng, 1<<16|uint64(h.index)).Between(0, int64(200*time.Microsecond))
 	h.w.schedule(h.w.now+wait+late, event{kind: Timer, host: h, epoch: c.epoch, fn: fn})
 }
 

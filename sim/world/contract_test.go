@@ -16,10 +16,10 @@ func (l *listener) Receive(from port.MemberID, payload []byte) {
 	l.heard = append(l.heard, porttest.Message{From: from, Payload: payload})
 }
 
-// Dismissed implements Process.
-func (l *listener) Dismissed(port.MemberID) {}
+// ReportedRemoved implements Process.
+func (l *listener) ReportedRemoved(port.MemberID) {}
 
-func (l *listener) Greeted(from port.MemberID, f port.Formats) {
+func (l *listener) PeerConnected(from port.MemberID, f port.Formats) {
 	l.heard = append(l.heard, porttest.Message{From: from, Formats: &f})
 }
 
@@ -34,18 +34,18 @@ func TestNet_Contract(t *testing.T) {
 }
 
 func holdToContract(t *testing.T, addresses bool) {
-	porttest.TestNetwork(t, func(_ *testing.T, n int) porttest.Stations {
+	porttest.TestNetwork(t, func(_ *testing.T, n int) porttest.Endpoints {
 		w := New(1, nil)
-		var ways *Ways
+		var ways *Routes
 		if addresses {
-			ways = w.Net().UseWays(7)
+			ways = w.Net().UseRoutes(7)
 		}
 		url := func(id port.MemberID) string { return fmt.Sprintf("http://member%d", id) }
 		var all []*listener
-		s := porttest.Stations{
+		s := porttest.Endpoints{
 			URLs:    func(id port.MemberID) []string { return []string{url(id)} },
 			Arrived: func(id port.MemberID) []porttest.Message { return all[id-1].heard },
-			Noise: func(on bool) {
+			SetBitFlips: func(on bool) {
 				permille := 0
 				if on {
 					permille = 500
@@ -64,7 +64,7 @@ func holdToContract(t *testing.T, addresses bool) {
 		for i := range n {
 			h := w.AddHost(port.MemberID(i+1), 0)
 			if addresses {
-				ways.Lead(url(h.ID()), h)
+				ways.Resolve(url(h.ID()), h)
 				h.Advertise([]string{url(h.ID())})
 			}
 			h.Begin()
@@ -73,7 +73,7 @@ func holdToContract(t *testing.T, addresses bool) {
 			all = append(all, l)
 			s.Networks = append(s.Networks, h.Network())
 		}
-		w.Net().SetWeather(fair)
+		w.Net().SetConditions(fair)
 		return s
 	})
 }

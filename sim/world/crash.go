@@ -23,9 +23,9 @@ func runUntilCrash(fn func()) (alive bool) {
 	return true
 }
 
-// BurnFuse runs fn, such as a member's startup, with a crash injected at its disk operation n,
+// RunWithCrash runs fn, such as a member's startup, with a crash injected at its disk operation n,
 // counted from 0. It reports whether fn returned first. If not, the caller must call Crash.
-func (h *Host) BurnFuse(n int, fn func()) (alive bool) {
+func (h *Host) RunWithCrash(n int, fn func()) (alive bool) {
 	h.Disarm()
 	h.crashCountdown = n
 	alive = runUntilCrash(fn)
@@ -33,10 +33,10 @@ func (h *Host) BurnFuse(n int, fn func()) (alive bool) {
 	return alive
 }
 
-// ArmFuse injects a crash into lane work, at disk operation n from now, counted from 0. With
+// ArmCrash injects a crash into lane work, at disk operation n from now, counted from 0. With
 // dirOpsOnly, only directory operations count. onCrash runs instead of the rest of the job, and
 // must call Crash. The injection ends with the process.
-func (h *Host) ArmFuse(n int, dirOpsOnly bool, onCrash func()) {
+func (h *Host) ArmCrash(n int, dirOpsOnly bool, onCrash func()) {
 	h.crashCountdown = n
 	h.crashOnDirOpsOnly = dirOpsOnly
 	h.onCrash = onCrash
@@ -69,14 +69,14 @@ func (h *Host) Crash(powerLoss bool) {
 	h.w.Note(Crash, h.id, uint64(h.epoch), powerLost)
 }
 
-// Leave ends the host's process as a voluntary exit. Queued lane work never runs.
-func (h *Host) Leave() {
+// Exit ends the host's process as a voluntary exit. Queued lane work never runs.
+func (h *Host) Exit() {
 	h.w.net.notifyExit(h)
 	h.endProcess()
 	h.w.Note(Crash, h.id, uint64(h.epoch), 2)
 }
 
-// Disarm cancels ArmFuse.
+// Disarm cancels ArmCrash.
 func (h *Host) Disarm() {
 	h.crashCountdown = -1
 	h.crashOnDirOpsOnly = false
@@ -148,7 +148,7 @@ func (h *Host) countDownToCrash(dirOp bool) (crash bool) {
 
 var (
 	_ port.Clock   = (*Clock)(nil)
-	_ port.Network = (*Door)(nil)
+	_ port.Network = (*NetworkPort)(nil)
 	_ port.Disk    = (*Disk)(nil)
 	_ port.File    = (*handle)(nil)
 	_ port.Lane    = (*Lane)(nil)

@@ -22,9 +22,9 @@ type Defect struct {
 	Off, Size int64
 }
 
-// Rot flips bits of one byte of a file, until the byte is overwritten. It reports whether it
+// FlipBits flips bits of one byte of a file, until the byte is overwritten. It reports whether it
 // changed a byte.
-func (d *Disk) Rot(name string, off int64, mask byte) bool {
+func (d *Disk) FlipBits(name string, off int64, mask byte) bool {
 	ino := d.inodeAt(name, off)
 	if ino == nil || mask == 0 {
 		return false
@@ -33,9 +33,9 @@ func (d *Disk) Rot(name string, off int64, mask byte) bool {
 	return true
 }
 
-// Spoil makes the sector that holds offset off unreadable, until it is overwritten. It reports
+// MakeUnreadable makes the sector that holds offset off unreadable, until it is overwritten. It reports
 // whether the file has that offset.
-func (d *Disk) Spoil(name string, off int64) bool {
+func (d *Disk) MakeUnreadable(name string, off int64) bool {
 	ino := d.inodeAt(name, off)
 	if ino == nil {
 		return false
@@ -75,8 +75,8 @@ type misdirection struct {
 	targetSector int64
 }
 
-// Wreck reports whether the named file was removed while it had defects.
-func (d *Disk) Wreck(name string) bool { return slices.Contains(d.removedDamaged, name) }
+// RemovedWithDefects reports whether the named file was removed while it had defects.
+func (d *Disk) RemovedWithDefects(name string) bool { return slices.Contains(d.removedDamaged, name) }
 
 // Defects returns the disk's damaged ranges.
 func (d *Disk) Defects() (all []Defect) {
@@ -88,8 +88,8 @@ func (d *Disk) Defects() (all []Defect) {
 	return all
 }
 
-// Mend repairs the defects for which fn returns true.
-func (d *Disk) Mend(fn func(Defect) bool) {
+// RepairDefects repairs the defects for which fn returns true.
+func (d *Disk) RepairDefects(fn func(Defect) bool) {
 	for i := range d.names {
 		ino := d.names[i].ino
 		ino.defects = slices.DeleteFunc(ino.defects, func(f defect) bool { return fn(Defect{d.names[i].name, f.off, f.size}) })

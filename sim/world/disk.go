@@ -12,7 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Disk is one directory on a host's disk, behind a page cache. A power loss keeps or loses each
@@ -48,7 +48,7 @@ type Disk struct {
 	pending []dirChange
 
 	limit               int64 // capacity in bytes; 0 means unlimited
-	reportsFull         bool  // Room returns 0
+	reportsFull         bool  // FreeSpace returns 0
 	failingSyncs        int   // number of syncs still to fail
 	minFailingSyncBytes int   // smaller syncs do not fail
 	failingWrites       int   // number of writes still to fail
@@ -261,8 +261,8 @@ func (d *Disk) hasSpace(n int64) bool {
 // Tight makes Room report no free space. Writes still succeed.
 func (d *Disk) Tight(tight bool) { d.reportsFull = tight }
 
-// Room returns the free space in bytes.
-func (d *Disk) Room() (int64, error) {
+// FreeSpace returns the free space in bytes.
+func (d *Disk) FreeSpace() (int64, error) {
 	switch {
 	case d.Spare < 0:
 		return 0, errors.New("the disk can't tell how much room it has")
@@ -294,9 +294,9 @@ func (d *Disk) Reads() uint64 { return d.reads }
 // Syncs returns the number of successful file and directory syncs.
 func (d *Disk) Syncs() uint64 { return d.syncs }
 
-// Hurts returns the number of errors injected by Fill, FailSyncs, FailWrites, ErrorRate and
+// InjectedErrors returns the number of errors injected by Fill, FailSyncs, FailWrites, ErrorRate and
 // FailSite.
-func (d *Disk) Hurts() uint64 { return d.injectedErrors }
+func (d *Disk) InjectedErrors() uint64 { return d.injectedErrors }
 
 // Fill limits the capacity, leaving free bytes available.
 func (d *Disk) Fill(free int64) {

@@ -266,11 +266,11 @@ func TestDisk_WhatIsInheritedIsNotChanged(t *testing.T) {
 	}
 }
 
-func TestBurnFuse_DiesInTheNamedOperation(t *testing.T) {
+func TestRunWithCrash_DiesInTheNamedOperation(t *testing.T) {
 	for n := range 4 {
 		w, d := newDisk(uint64(n))
 		done := 0
-		alive := d.host.BurnFuse(n, func() {
+		alive := d.host.RunWithCrash(n, func() {
 			f := mustCreate(t, d, "f", 0)
 			done++
 			mustWrite(t, f, []byte("abc"), 0)

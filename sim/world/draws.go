@@ -1,13 +1,15 @@
 package world
 
-import "github.com/detcd/detcd/sim/prng"
+import (
+	"github.com/detcd/detcd/sim/world/prng"
+)
 
 // By default each component draws from a stream, so removing one message shifts all later draws of
 // the network. For a run that is edited step by step, draws can instead be derived from location
 // and time. The remaining events then happen as before.
 
-// ByPlace derives random draws from location, time and salt. A salt of 0 selects streams.
-func (w *World) ByPlace(salt uint64) { w.salt = salt }
+// KeyByLocation derives random draws from location, time and salt. A salt of 0 selects streams.
+func (w *World) KeyByLocation(salt uint64) { w.salt = salt }
 
 // The time windows, as log2 of nanoseconds, in which a location gets the same draws. A small shift
 // in time thus rarely changes an outcome.
@@ -16,16 +18,17 @@ const (
 	memberWindowBits = 27 // 134 ms
 )
 
-// PlaceOf returns the random source for a location at the current time. Without ByPlace, that is s.
-func (w *World) PlaceOf(s *prng.Source, place uint64) *prng.Source {
+// SourceAt returns the random source for a location at the current time. Without KeyByLocation,
+// that is s.
+func (w *World) SourceAt(s *prng.Source, place uint64) *prng.Source {
 	if w.salt == 0 {
 		return s
 	}
 	return prng.At((w.salt<<32^w.seed<<16^place)*0xd6e8feb86659fd93 ^ uint64(w.now)>>worldWindowBits)
 }
 
-// Draws is an io.Reader for the members' own random draws. With ByPlace, each member has its own
-// sequence.
+// Draws is an io.Reader for the members' own random draws. With KeyByLocation, each member has its
+// own sequence.
 type Draws struct {
 	w         *World
 	stream    *prng.Source

@@ -6,10 +6,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// TellOfEnds makes hosts notice when a peer's process exits: its connections close, and its machine
-// refuses new ones. A machine without power stays silent. Without TellOfEnds, every exit is silent,
-// as if the address vanished with the process.
-func (n *Net) TellOfEnds() { n.exitRNG = n.w.Stream("ends of processes") }
+// NotifyExits makes hosts notice when a peer's process exits: its connections close, and its
+// machine refuses new ones. A machine without power stays silent. Without NotifyExits, every exit
+// is silent, as if the address vanished with the process.
+func (n *Net) NotifyExits() { n.exitRNG = n.w.Stream("ends of processes") }
 
 // maxRedialDelay is the longest time from a lost connection to the next dial.
 const maxRedialDelay = 10 * time.Millisecond
@@ -29,7 +29,7 @@ func (n *Net) notifyExit(h *Host) {
 		}
 		// Three hops: the close arrives, and a dial makes a round trip.
 		l := &n.links[h.index][o.index]
-		delay := n.exitRNG.Duration(3*l.weather.DelayLeast, 3*l.weather.DelayMost+maxRedialDelay)
+		delay := n.exitRNG.Duration(3*l.conditions.MinDelay, 3*l.conditions.MaxDelay+maxRedialDelay)
 		for _, last := range l.lastArrival { // earlier messages arrive first
 			delay = max(delay, time.Duration(last-n.w.now)+1)
 		}

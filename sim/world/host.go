@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Host is a simulated machine that runs one member. A process lasts from Begin to a crash or exit,
@@ -29,10 +29,10 @@ type Host struct {
 	disks         []*Disk
 	tree          Tree
 	peers         []port.Peer
-	peersSet      bool           // this process has called SetPeers
-	unlistedPeers []uint64       // hosts outside peers that have contacted this process
-	formats       port.Formats   // announced in this process's handshakes
-	greetings     []seenGreeting // last greeting received, by the sender's host index
+	peersSet      bool            // this process has called SetPeers
+	unlistedPeers []uint64        // hosts outside peers that have contacted this process
+	formats       port.Formats    // announced in this process's handshakes
+	handshakes    []seenHandshake // last handshake received, by the sender's host index
 
 	transport  *transport // nil if the network routes by member id
 	urls       []string   // set by Advertise
@@ -72,11 +72,11 @@ type Host struct {
 type Process interface {
 	// Receive delivers a message from a peer.
 	Receive(from port.MemberID, payload []byte)
-	// Greeted delivers a peer's format versions, before any message from that peer's process.
-	Greeted(from port.MemberID, f port.Formats)
-	// Dismissed reports that a peer knows of this member's removal.
-	Dismissed(by port.MemberID)
-	// Gone reports that a peer's process has exited (see Net.TellOfEnds).
+	// PeerConnected delivers a peer's format versions, before any message from that peer's process.
+	PeerConnected(from port.MemberID, f port.Formats)
+	// ReportedRemoved reports that a peer knows of this member's removal.
+	ReportedRemoved(by port.MemberID)
+	// Gone reports that a peer's process has exited (see Net.NotifyExits).
 	Gone(peer port.MemberID)
 	// EndTurn is called after each event that called into the member, or once after several (see
 	// JoinTurns).
@@ -125,7 +125,7 @@ func (h *Host) Begin() {
 	h.formats = port.Formats{}
 	h.peersSet = false
 	h.unlistedPeers = nil
-	clear(h.greetings)
+	clear(h.handshakes)
 	h.clock = newClock(h)
 	h.poweredOff = false
 	if h.w.net.ways != nil {
@@ -147,7 +147,7 @@ func (h *Host) Attach(m Process) { h.member = m }
 func (h *Host) Clock() *Clock { return h.clock }
 
 // Network returns the current process's network port.
-func (h *Host) Network() *Door { return &Door{host: h, epoch: h.epoch} }
+func (h *Host) Network() *NetworkPort { return &NetworkPort{host: h, epoch: h.epoch} }
 
 // Lane creates a lane for the current process. A job waits between minWait and maxWait, scaled by
 // the disk's slowness, and longer if it writes much.
@@ -187,14 +187,15 @@ func (h *Host) SetSlowness(percent int) {
 // Slowness returns the value set by SetSlowness.
 func (h *Host) Slowness() int { return h.slowness }
 
-// Limp sets one lane's latency, in percent of normal, and resets that of the other lanes. Lanes are
+// SetLaneLatency sets one lane's latency, in percent of normal, and resets that of the other lanes. Lanes are
 // numbered in order of creation. Heal undoes it.
-func (h *Host) Limp(lane, percent int) {
+func (h *Host) SetLaneLatency(lane, percent int) {
 	h.laneSlowness = make([]int, lane+1)
 	h.laneSlowness[lane], h.lastDisturbed = percent, h.w.now
 }
 
-// SetLaneSlowness is Limp without an effect on the other lanes. 0 restores the normal latency.
+// SetLaneSlowness is SetLaneLatency without an effect on the other lanes. 0 restores the normal
+// latency.
 func (h *Host) SetLaneSlowness(lane, percent int) {
 	for len(h.laneSlowness) <= lane {
 		h.laneSlowness = append(h.laneSlowness, 0)
@@ -215,7 +216,7 @@ func (h *Host) SetLaneStalled(lane int, stalled bool) {
 	h.lastDisturbed = h.w.now
 }
 
-// Heal undoes Limp.
+// Heal undoes SetLaneLatency.
 func (h *Host) Heal() {
 	if h.laneSlowness != nil {
 		h.laneSlowness = nil
@@ -226,7 +227,7 @@ func (h *Host) Heal() {
 // Lanes returns the number of lanes of the current or last process.
 func (h *Host) Lanes() int { return len(h.lanes) }
 
-// Hang blocks one lane, numbered as for Limp, until Unhang or the end of the process.
+// Hang blocks one lane, numbered as for SetLaneLatency, until Unhang or the end of the process.
 func (h *Host) Hang(lane int) {
 	h.hungLane = h.lanes[lane]
 	h.lastDisturbed = h.w.now
@@ -243,8 +244,8 @@ func (h *Host) Unhang() {
 	}
 }
 
-// Calm returns how long the process has run without a pause and with normal disk latency.
-func (h *Host) Calm() time.Duration {
+// FaultFree returns how long the process has run without a pause and with normal disk latency.
+func (h *Host) FaultFree() time.Duration {
 	if !h.up || h.paused || h.slowness > 100 || len(h.laneSlowness) > 0 || h.stalledLanes != 0 || h.Hangs() {
 		return 0
 	}
@@ -293,7 +294,7 @@ func (h *Host) handleEvent(e *event) {
 			h.w.Counts.Lost++
 			return
 		}
-		if h.w.net.exchangeGreetings(e, h) {
+		if h.w.net.exchangeHandshakes(e, h) {
 			h.member.Receive(port.MemberID(e.from), e.payload)
 		}
 	default:
@@ -356,9 +357,9 @@ func (h *Host) Pause() {
 	}
 }
 
-// Doze suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock and
+// Suspend suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock and
 // its timers.
-func (h *Host) Doze() {
+func (h *Host) Suspend() {
 	h.Pause()
 	if h.paused && h.suspendedAt == 0 {
 		h.suspendedAt = h.w.now

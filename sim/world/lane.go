@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Lane runs a host's blocking jobs in order. Each job waits for a random time, runs instantly and
@@ -66,7 +66,7 @@ func (l *Lane) Run(work, done func()) {
 
 func (l *Lane) scheduleJob() {
 	h := l.host
-	rng := h.w.PlaceOf(l.rng, 2<<16|uint64(h.index)<<8|uint64(l.index))
+	rng := h.w.SourceAt(l.rng, 2<<16|uint64(h.index)<<8|uint64(l.index))
 	wait := rng.Duration(l.minWait, l.maxWait)
 	if rng.Permille(20) && !h.w.steadyDisks {
 		wait += rng.Duration(l.maxWait, 10*l.maxWait) // a latency spike
@@ -127,5 +127,5 @@ func (l *Lane) interrupt() {
 	if len(l.jobs) == 0 || l.jobStarted || l.stalled() || !l.host.rng.Permille(600) {
 		return
 	}
-	l.host.BurnFuse(l.host.rng.Weighted([]int{3, 4, 2, 1, 1}), l.jobs[0].work)
+	l.host.RunWithCrash(l.host.rng.Weighted([]int{3, 4, 2, 1, 1}), l.jobs[0].work)
 }

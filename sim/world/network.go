@@ -7,14 +7,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// Weather describes a link's conditions. Loss, Repeat (duplication), Reorder and Tail (tail
-// latency) are probabilities in permille. DelayLeast and DelayMost bound the normal latency.
-type Weather struct {
+// LinkConditions describes a link's conditions. Loss, Repeat (duplication), Reorder and Tail (tail
+// latency) are probabilities in permille. MinDelay and MaxDelay bound the normal latency.
+type LinkConditions struct {
 	Loss, Repeat, Reorder, Tail int
-	DelayLeast, DelayMost       time.Duration
+	MinDelay, MaxDelay          time.Duration
 	DelayTail                   time.Duration // maximum tail latency, and delay of duplicates
 	BulkBytesPerSecond          int64         // for Bulk messages; other classes overtake them
 }
@@ -28,12 +28,12 @@ type Net struct {
 	noiseRNG    *prng.Source
 	strays      strayState
 	exitRNG     *prng.Source // draws when peers notice an exit; nil if they never do
-	ways        *Ways        // nil if messages are routed by member id
+	ways        *Routes      // nil if messages are routed by member id
 	lastArrival int64        // see Arrives
 }
 
 type link struct {
-	weather        Weather
+	conditions     LinkConditions
 	blocked        int      // number of partitions that cut the link
 	lastArrival    [3]int64 // per class; later messages arrive after it, unless reordered
 	bulkFreeAt     int64    // when the link can take the next bulk message
@@ -58,18 +58,18 @@ func (n *Net) addHost(h *Host) {
 	}
 }
 
-// SetWeather sets the conditions of all links.
-func (n *Net) SetWeather(weather Weather) {
+// SetConditions sets the conditions of all links.
+func (n *Net) SetConditions(linkConditions LinkConditions) {
 	for i := range n.links {
 		for j := range n.links[i] {
-			n.links[i][j].weather = weather
+			n.links[i][j].conditions = linkConditions
 		}
 	}
 }
 
-// SetLinkWeather sets the conditions of one directed link.
-func (n *Net) SetLinkWeather(from, to *Host, weather Weather) {
-	n.links[from.index][to.index].weather = weather
+// SetConditionsOf sets the conditions of one directed link.
+func (n *Net) SetConditionsOf(from, to *Host, linkConditions LinkConditions) {
+	n.links[from.index][to.index].conditions = linkConditions
 }
 
 // SetNoise flips bits in the given permille of messages on a directed link.
@@ -77,8 +77,8 @@ func (n *Net) SetNoise(from, to *Host, permille int) {
 	n.links[from.index][to.index].corruptionRate = permille
 }
 
-// SetDrag adds a delay to one class of messages on a directed link.
-func (n *Net) SetDrag(from, to *Host, class port.Class, delay time.Duration) {
+// SetLinkDelay adds a delay to one class of messages on a directed link.
+func (n *Net) SetLinkDelay(from, to *Host, class port.Class, delay time.Duration) {
 	n.links[from.index][to.index].extraDelay[class] = int64(delay)
 }
 
@@ -94,14 +94,14 @@ func (n *Net) Unblock(from, to *Host) {
 // Blocked reports whether a directed link is partitioned.
 func (n *Net) Blocked(from, to *Host) bool { return n.links[from.index][to.index].blocked > 0 }
 
-// Door is the network port of one process. It implements port.Network.
-type Door struct {
+// NetworkPort is the network port of one process. It implements port.Network.
+type NetworkPort struct {
 	host  *Host
 	epoch uint32
 }
 
 // SetPeers sets the members that the host exchanges messages with.
-func (d *Door) SetPeers(peers []port.Peer) {
+func (d *NetworkPort) SetPeers(peers []port.Peer) {
 	switch {
 	case d.epoch != d.host.epoch:
 	case d.host.transport != nil:
@@ -113,7 +113,7 @@ func (d *Door) SetPeers(peers []port.Peer) {
 }
 
 // ConnectedFor returns how long a peer has been reachable in both directions.
-func (d *Door) ConnectedFor(id port.MemberID) time.Duration {
+func (d *NetworkPort) ConnectedFor(id port.MemberID) time.Duration {
 	h, n := d.host, d.host.w.net
 	if h.transport != nil {
 		return h.transport.connectedFor(id)
@@ -126,7 +126,7 @@ func (d *Door) ConnectedFor(id port.MemberID) time.Duration {
 }
 
 // SetFormats sets the format versions that the host announces in handshakes.
-func (d *Door) SetFormats(f port.Formats) {
+func (d *NetworkPort) SetFormats(f port.Formats) {
 	if d.epoch == d.host.epoch {
 		d.host.formats = f
 		if d.host.transport != nil {
@@ -135,23 +135,23 @@ func (d *Door) SetFormats(f port.Formats) {
 	}
 }
 
-// seenGreeting is the handshake received from a peer's process.
-type seenGreeting struct {
+// seenHandshake is the handshake received from a peer's process.
+type seenHandshake struct {
 	epoch   uint32
 	formats port.Formats
 }
 
-// exchangeGreetings simulates the handshake of a message's connection, and reports whether the
-// receiver accepts the message. The receiver gets the sender's greeting, unless the sending process
-// has ended. If either side cannot read the other's format, there is no connection, and the sender
-// gets the receiver's greeting, as a dialer would.
-func (n *Net) exchangeGreetings(e *event, to *Host) bool {
+// exchangeHandshakes simulates the handshake of a message's connection, and reports whether the
+// receiver accepts the message. The receiver gets the sender's handshake, unless the sending
+// process has ended. If either side cannot read the other's format, there is no connection, and the
+// sender gets the receiver's handshake, as a dialer would.
+func (n *Net) exchangeHandshakes(e *event, to *Host) bool {
 	if n.ways != nil {
 		return true // the transports did the handshake
 	}
 	src := n.byID[e.from]
 	if e.senderEpoch == src.epoch && src.up {
-		to.receiveGreeting(src)
+		to.receiveHandshake(src)
 	}
 	receiverReads, senderReads := to.formats.Reads.Known().Newest, src.formats.Reads.Known().Newest
 	if e.needs <= receiverReads && to.formats.Needs <= senderReads {
@@ -159,19 +159,19 @@ func (n *Net) exchangeGreetings(e *event, to *Host) bool {
 	}
 	n.w.Counts.Outdated++
 	if src.up && src.member != nil && e.senderEpoch == src.epoch {
-		src.Do(0, Greeting, func() { src.receiveGreeting(to) })
+		src.Do(0, Handshake, func() { src.receiveHandshake(to) })
 	}
 	return false
 }
 
-// receiveGreeting passes o's greeting to the host's member, unless it already has it.
-func (h *Host) receiveGreeting(o *Host) {
-	for len(h.greetings) <= o.index {
-		h.greetings = append(h.greetings, seenGreeting{})
+// receiveHandshake passes o's handshake to the host's member, unless it already has it.
+func (h *Host) receiveHandshake(o *Host) {
+	for len(h.handshakes) <= o.index {
+		h.handshakes = append(h.handshakes, seenHandshake{})
 	}
-	if greeting := (seenGreeting{o.epoch, o.formats}); h.greetings[o.index] != greeting {
-		h.greetings[o.index] = greeting
-		h.member.Greeted(port.MemberID(o.id), o.formats)
+	if handshake := (seenHandshake{o.epoch, o.formats}); h.handshakes[o.index] != handshake {
+		h.handshakes[o.index] = handshake
+		h.member.PeerConnected(port.MemberID(o.id), o.formats)
 	}
 }
 
@@ -215,9 +215,9 @@ func (h *Host) knowsRemoved(id uint64) bool {
 func (h *Host) notifyDismissed(by *Host) {
 	if h.up && h.member != nil {
 		formats := by.formats // the dismissal is part of a handshake
-		h.Do(0, Greeting, func() {
-			h.member.Greeted(port.MemberID(by.id), formats)
-			h.member.Dismissed(port.MemberID(by.id))
+		h.Do(0, Handshake, func() {
+			h.member.PeerConnected(port.MemberID(by.id), formats)
+			h.member.ReportedRemoved(port.MemberID(by.id))
 		})
 	}
 }
@@ -237,7 +237,7 @@ func (n *Net) Call(h *Host) {
 }
 
 // Send sends a message.
-func (d *Door) Send(to port.MemberID, class port.Class, payload []byte) {
+func (d *NetworkPort) Send(to port.MemberID, class port.Class, payload []byte) {
 	h := d.host
 	n := h.w.net
 	n.lastArrival = 0
@@ -263,12 +263,12 @@ func (d *Door) Send(to port.MemberID, class port.Class, payload []byte) {
 		return
 	}
 	l := &n.links[h.index][dest.index]
-	n.rng = n.w.PlaceOf(n.rng, uint64(h.index)<<8|uint64(dest.index)<<4|uint64(class))
+	n.rng = n.w.SourceAt(n.rng, uint64(h.index)<<8|uint64(dest.index)<<4|uint64(class))
 	e := event{kind: Message, host: dest, from: h.id, senderEpoch: h.epoch, needs: h.formats.Needs, payload: payload, sum: sum, conn: l.connEpoch}
 	if conn != nil {
 		e.conn = uint32(conn.number)
 	}
-	lost, duplicated := n.rng.Permille(l.weather.Loss), n.rng.Permille(l.weather.Repeat)
+	lost, duplicated := n.rng.Permille(l.conditions.Loss), n.rng.Permille(l.conditions.Repeat)
 	if n.strays.permille > 0 {
 		n.maybeSendStray(e)
 	}
@@ -284,23 +284,23 @@ func (d *Door) Send(to port.MemberID, class port.Class, payload []byte) {
 	}
 	if duplicated {
 		h.w.Counts.Repeated++
-		h.w.schedule(h.w.now+int64(n.rng.Duration(l.weather.DelayLeast, l.weather.DelayTail)), e)
+		h.w.schedule(h.w.now+int64(n.rng.Duration(l.conditions.MinDelay, l.conditions.DelayTail)), e)
 	}
 }
 
 // drawArrival returns the arrival time of a message that is sent now.
 func (n *Net) drawArrival(l *link, class port.Class, size int) int64 {
-	weather := &l.weather
-	at := n.w.now + int64(n.rng.Duration(weather.DelayLeast, weather.DelayMost))
-	if n.rng.Permille(weather.Tail) {
-		at += int64(n.rng.Duration(0, weather.DelayTail))
+	linkConditions := &l.conditions
+	at := n.w.now + int64(n.rng.Duration(linkConditions.MinDelay, linkConditions.MaxDelay))
+	if n.rng.Permille(linkConditions.Tail) {
+		at += int64(n.rng.Duration(0, linkConditions.DelayTail))
 	}
-	if class == port.Bulk && weather.BulkBytesPerSecond > 0 {
-		l.bulkFreeAt = max(l.bulkFreeAt, n.w.now) + mulDiv(int64(size), int64(time.Second), weather.BulkBytesPerSecond)
+	if class == port.Bulk && linkConditions.BulkBytesPerSecond > 0 {
+		l.bulkFreeAt = max(l.bulkFreeAt, n.w.now) + mulDiv(int64(size), int64(time.Second), linkConditions.BulkBytesPerSecond)
 		at += l.bulkFreeAt - n.w.now
 	}
 	at += l.extraDelay[class]
-	if !n.rng.Permille(weather.Reorder) {
+	if !n.rng.Permille(linkConditions.Reorder) {
 		at = max(at, l.lastArrival[class])
 		l.lastArrival[class] = at
 	}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/detcd/detcd/node/frame"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/frame"
 )
 
 // applyNoise may flip bits of a message, and reports whether the message still arrives. The bits

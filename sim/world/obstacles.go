@@ -22,15 +22,15 @@ func (n *Net) Obstacles(from, to *Host) (obstacles []string) {
 	note(!to.up, "the receiver is down")
 	note(to.paused, "the receiver is paused")
 	note(l.blocked > 0, "cut")
-	note(l.weather.Loss > 0, "%d of 1,000 are lost", l.weather.Loss)
-	note(l.weather.Tail > 0, "%d of 1,000 are up to %v late", l.weather.Tail,
-		l.weather.DelayTail.Round(time.Millisecond))
+	note(l.conditions.Loss > 0, "%d of 1,000 are lost", l.conditions.Loss)
+	note(l.conditions.Tail > 0, "%d of 1,000 are up to %v late", l.conditions.Tail,
+		l.conditions.DelayTail.Round(time.Millisecond))
 	note(l.corruptionRate > 0, "%d of 1,000 are damaged", l.corruptionRate)
 	if n.ways == nil {
 		note(from.up && !from.knows(to.id), "the sender does not know the receiver")
 		return obstacles
 	}
-	way := n.ways.Turned(from, to)
+	way := n.ways.State(from, to)
 	note(way != Open, "dials are %v", way)
 	if !from.up || from.transport.sendConn(to.ID()) != nil {
 		return obstacles

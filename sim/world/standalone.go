@@ -3,7 +3,7 @@ package world
 import (
 	"bytes"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // This file supports tests of on-disk data, which need no cluster. They use a standalone disk,
@@ -37,7 +37,7 @@ func (d *Disk) AfterPowerLoss(seed uint64) *Disk {
 // how much of a write is done. It reports whether fn reached that operation.
 func (d *Disk) CrashAt(n int, seed uint64, fn func()) (crashed bool) {
 	d.host.rng = prng.New(seed, "crash")
-	return !d.host.BurnFuse(n-1, fn)
+	return !d.host.RunWithCrash(n-1, fn)
 }
 
 // Content returns a file's bytes without copying, so that a test can damage them. It returns nil

@@ -3,7 +3,7 @@ package world
 import (
 	"time"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // strayState configures strays: late duplicates of messages, which may outlive the sending or

@@ -7,21 +7,21 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/detcd/detcd/node/links"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // transport simulates netio/transport for one process. Package links decides when it dials, and
 // which handshakes it accepts.
 type transport struct {
-	ways     *Ways
+	ways     *Routes
 	host     *Host
 	epoch    uint32
 	self     links.Self
 	formats  port.Formats
 	peersSet bool // the member has called SetPeers
 	peers    *links.Peers
-	lobby    links.Lobby[*connection]
+	lobby    links.PendingHandshakes[*connection]
 	remotes  []*remotePeer
 }
 
@@ -33,7 +33,7 @@ type remotePeer struct {
 	dropped bool  // no longer tracked
 }
 
-func (w *Ways) newTransport(h *Host) *transport {
+func (w *Routes) newTransport(h *Host) *transport {
 	t := &transport{ways: w, host: h, epoch: h.epoch}
 	t.self = links.Self{ID: port.MemberID(h.id), Cluster: w.clusterID}
 	t.peers = links.NewPeers(t.self)
@@ -55,7 +55,7 @@ func (t *transport) after(d time.Duration, fn func()) {
 func (t *transport) notify(fn func(Process)) {
 	w := t.host.w
 	deliver := func() { fn(t.host.member) }
-	w.schedule(w.now, event{kind: Greeting, host: t.host, epoch: t.epoch, fn: deliver})
+	w.schedule(w.now, event{kind: Handshake, host: t.host, epoch: t.epoch, fn: deliver})
 }
 
 func (t *transport) logf(p *remotePeer, format string, args ...any) {
@@ -91,14 +91,14 @@ func (t *transport) setPeers(list []port.Peer) {
 }
 
 func (t *transport) addPeer(id port.MemberID, urls []string) *remotePeer {
-	c := links.Config{BackoffMin: backoffMin, BackoffMax: backoffMax, Silence: silenceTimeout, Draw: t.ways.randInt63n}
+	c := links.Config{BackoffMin: backoffMin, BackoffMax: backoffMax, Silence: silenceTimeout, Rand: t.ways.randInt63n}
 	p := &remotePeer{id: id, link: links.New(c, t.now(), id, slices.Clone(urls))}
 	t.remotes = append(t.remotes, p)
 	t.pollSoon(p)
 	return p
 }
 
-func (w *Ways) randInt63n(n int64) int64 { return w.rng.Between(0, n-1) }
+func (w *Routes) randInt63n(n int64) int64 { return w.rng.Between(0, n-1) }
 
 // dropPeer closes all connections to a peer, and forgets it.
 func (t *transport) dropPeer(p *remotePeer) {
@@ -126,10 +126,10 @@ func (t *transport) setFormats(f port.Formats) {
 // sendConn returns the connection for messages to a member, or nil.
 func (t *transport) sendConn(to port.MemberID) *connection {
 	p := t.findPeer(to)
-	if p == nil || p.link.Sends() == 0 {
+	if p == nil || p.link.SendConn() == 0 {
 		return nil
 	}
-	c := t.ways.conns[p.link.Sends()-1]
+	c := t.ways.conns[p.link.SendConn()-1]
 	if c.ends[c.endOf(t.host)].writeClosed {
 		return nil // the link will be notified shortly
 	}
@@ -189,39 +189,39 @@ func (t *transport) dial(p *remotePeer, url string) {
 	}
 	to, known := w.hostByURL[url]
 	if !known {
-		fail(w.rng.Duration(time.Millisecond, 20*time.Millisecond), links.NoWay)
+		fail(w.rng.Duration(time.Millisecond, 20*time.Millisecond), links.Unreachable)
 		return
 	}
 	if to == nil {
-		fail(w.rng.Duration(time.Millisecond, 20*time.Millisecond), links.NobodyListens)
+		fail(w.rng.Duration(time.Millisecond, 20*time.Millisecond), links.ConnRefused)
 		return
 	}
 	if to == t.host {
-		fail(time.Millisecond, links.SomebodyElse)
+		fail(time.Millisecond, links.OtherMember)
 		return
 	}
 	rtt := w.drawLatency(t.host, to) + w.drawLatency(to, t.host)
 	route := w.routes[t.host.index][to.index]
 	switch {
 	case route == Unknown:
-		fail(rtt, links.NoWay)
+		fail(rtt, links.Unreachable)
 	case route == Filtered, w.partitioned(t.host, to):
-		fail(dialTimeout, links.NoWay)
+		fail(dialTimeout, links.Unreachable)
 	case route == Refused:
-		fail(rtt, links.NobodyListens)
+		fail(rtt, links.ConnRefused)
 	case route == Swallowed:
 		fail(dialTimeout, links.Cut)
 	case !to.up && (to.poweredOff || w.net.exitRNG == nil):
-		fail(dialTimeout, links.NoWay)
+		fail(dialTimeout, links.Unreachable)
 	case !to.up:
-		fail(rtt, links.NobodyListens)
+		fail(rtt, links.ConnRefused)
 	default:
 		a.conn = w.connect(t, to.transport)
 		a.conn.attempt = a
 		fail(dialTimeout, links.Cut)
-		greeting := t.self.Greet(p.id, links.Welcome, t.formats)
+		handshake := t.self.NewHandshake(p.id, links.Accepted, t.formats)
 		a.conn.ends[0].formats = t.formats
-		to.transport.after(rtt/2, func() { to.transport.accept(a, rtt, greeting) })
+		to.transport.after(rtt/2, func() { to.transport.accept(a, rtt, handshake) })
 	}
 }
 
@@ -262,15 +262,15 @@ func (t *transport) handleConnClosed(p *remotePeer, c *connection) {
 		return
 	}
 	t.logf(p, "has lost connection %d", c.number)
-	p.link.Ended(t.now(), c.number)
+	p.link.Closed(t.now(), c.number)
 	t.applyLinkState(p, 0)
-	if c.ends[1].peer == p && !p.link.Calls() && t.peers.Dismiss(p.id) {
+	if c.ends[1].peer == p && !p.link.HasInbound() && t.peers.RemoveUnlisted(p.id) {
 		t.dropPeer(p)
 	}
 }
 
 // accept takes an incoming connection. Its handshake request follows one round trip later.
-func (t *transport) accept(a *dialAttempt, rtt time.Duration, g links.Greeting) {
+func (t *transport) accept(a *dialAttempt, rtt time.Duration, g links.Handshake) {
 	if a.conn.ends[0].abandoned() {
 		return
 	}
@@ -278,16 +278,16 @@ func (t *transport) accept(a *dialAttempt, rtt time.Duration, g links.Greeting) 
 		t.after(time.Millisecond, func() { t.accept(a, rtt, g) })
 		return
 	}
-	n := &links.Newcomer[*connection]{Conn: a.conn, Host: "member " + strconv.FormatUint(uint64(g.From), 16)}
+	n := &links.PendingConn[*connection]{Conn: a.conn, Host: "member " + strconv.FormatUint(uint64(g.From), 16)}
 	if wait := t.enterLobby(n); wait > 0 {
 		t.after(wait, func() { t.accept(a, rtt, g) })
 		return
 	}
-	t.after(rtt, func() { t.handleGreeting(n, a, g) })
+	t.after(rtt, func() { t.handleHandshake(n, a, g) })
 }
 
 // enterLobby registers a pending handshake, which may evict another, or returns how long to wait.
-func (t *transport) enterLobby(n *links.Newcomer[*connection]) (wait time.Duration) {
+func (t *transport) enterLobby(n *links.PendingConn[*connection]) (wait time.Duration) {
 	victim, wait := t.lobby.Enter(t.now(), n)
 	if victim != nil && victim.Conn != nil {
 		t.ways.closeEnd(victim.Conn, 1, false)
@@ -295,25 +295,25 @@ func (t *transport) enterLobby(n *links.Newcomer[*connection]) (wait time.Durati
 	return wait
 }
 
-// handleGreeting validates a handshake request, and responds to it.
-func (t *transport) handleGreeting(n *links.Newcomer[*connection], a *dialAttempt, g links.Greeting) {
+// handleHandshake validates a handshake request, and responds to it.
+func (t *transport) handleHandshake(n *links.PendingConn[*connection], a *dialAttempt, g links.Handshake) {
 	if evicted := t.lobby.Leave(n); evicted || a.conn.ends[0].abandoned() {
 		return
 	}
-	verdict := t.peers.Judge(g, t.formats)
-	if t.peers.Reports(verdict) {
-		t.notify(func(m Process) { m.Greeted(g.From, g.Formats) })
+	verdict := t.peers.CheckHandshake(g, t.formats)
+	if t.peers.ShouldNotify(verdict) {
+		t.notify(func(m Process) { m.PeerConnected(g.From, g.Formats) })
 	}
-	response := t.self.Greet(g.From, verdict, t.formats)
+	response := t.self.NewHandshake(g.From, verdict, t.formats)
 	from := a.conn.ends[0].transport
 	latency := t.ways.drawLatency(t.host, from.host)
 	t.ways.net.delayUntilAfter(t.host, from.host, latency)
-	from.after(latency, func() { from.handleGreetingResponse(a, response) })
+	from.after(latency, func() { from.handleHandshakeResponse(a, response) })
 	p := t.findPeer(g.From)
-	if verdict == links.WhereAreYou && t.peers.Meet(g.From) {
-		p, verdict = t.addPeer(g.From, from.host.urls), links.Welcome
+	if verdict == links.URLsRequested && t.peers.AddUnlisted(g.From) {
+		p, verdict = t.addPeer(g.From, from.host.urls), links.Accepted
 	}
-	if verdict != links.Welcome {
+	if verdict != links.Accepted {
 		a.conn.ends[1].writeClosed = true
 		a.conn.ends[1].readClosed = true
 		return
@@ -323,17 +323,17 @@ func (t *transport) handleGreeting(n *links.Newcomer[*connection], a *dialAttemp
 	t.applyLinkState(p, p.link.Accepted(t.now(), a.conn.number, g.Duplex()))
 }
 
-// handleGreetingResponse completes or fails a dial.
-func (t *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
+// handleHandshakeResponse completes or fails a dial.
+func (t *transport) handleHandshakeResponse(a *dialAttempt, g links.Handshake) {
 	if a.done {
 		return
 	}
-	fromPeer, err := t.self.Answered(a.peer.id, g, t.formats)
+	fromPeer, err := t.self.CheckResponse(a.peer.id, g, t.formats)
 	if fromPeer {
-		t.notify(func(m Process) { m.Greeted(g.From, g.Formats) })
+		t.notify(func(m Process) { m.PeerConnected(g.From, g.Formats) })
 	}
 	if fromPeer && g.Verdict == links.RemovedMember {
-		t.notify(func(m Process) { m.Dismissed(g.From) })
+		t.notify(func(m Process) { m.ReportedRemoved(g.From) })
 	}
 	var refusal *links.Refusal
 	if errors.As(err, &refusal) {
@@ -347,16 +347,16 @@ func (t *transport) handleGreetingResponse(a *dialAttempt, g links.Greeting) {
 	a.done = true
 	a.conn.ends[0].peer = a.peer
 	t.logf(a.peer, "has dialed %s: connection %d", a.url, a.conn.number)
-	t.applyLinkState(a.peer, a.peer.link.Greeted(t.now(), a.conn.number, g.From))
+	t.applyLinkState(a.peer, a.peer.link.PeerConnected(t.now(), a.conn.number, g.From))
 }
 
-// Crowd opens count connections to the host, one per interval, that never send a handshake.
-func (h *Host) Crowd(count int, interval time.Duration) {
+// FloodPeerPort opens count connections to the host, one per interval, that never send a handshake.
+func (h *Host) FloodPeerPort(count int, interval time.Duration) {
 	if t := h.transport; t != nil && count > 0 && t.running() {
-		n := &links.Newcomer[*connection]{Host: "a stranger"}
+		n := &links.PendingConn[*connection]{Host: "a stranger"}
 		if t.enterLobby(n) == 0 {
 			t.after(dialTimeout, func() { t.lobby.Leave(n) })
 		}
-		t.after(interval, func() { h.Crowd(count-1, interval) })
+		t.after(interval, func() { h.FloodPeerPort(count-1, interval) })
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/node/datadir"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // Tree is a host's file system, and implements boot.Machine. Its changes are durable immediately,
@@ -55,7 +55,7 @@ func (t *Tree) diskOf(path string) *Disk {
 	return nil
 }
 
-// crashPoint counts an operation for BurnFuse, and may crash. ArmFuse does not apply.
+// crashPoint counts an operation for RunWithCrash, and may crash. ArmCrash does not apply.
 func (t *Tree) crashPoint() {
 	if t.host.onCrash == nil && t.host.countDownToCrash(true) {
 		panic(crashPanic{})

@@ -18,7 +18,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // Kind is the type of an event, or of a note between events.
@@ -43,7 +43,7 @@ const (
 	Applied                    // note: a member has applied an entry
 	Judged                     // note: any other value that must be deterministic
 	TurnEnd                    // a turn that several events share ends
-	Greeting                   // a member receives the result of a handshake
+	Handshake                  // a member receives the result of a handshake
 	Refusal                    // a host notices that a peer's process has exited
 	Connecting                 // a connection between hosts changes state
 )
@@ -70,7 +70,7 @@ type World struct {
 	acting      *Host
 	steadyDisks bool
 	punctual    bool
-	salt        uint64 // see ByPlace
+	salt        uint64 // see KeyByLocation
 	cause       uint32 // see Cause
 	stopAt      uint64 // see StopAt; 0 for none
 

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/prng"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // pinger is a member that does a little of everything: it sends, sets timers, writes and syncs.
 type pinger struct {
 	host  *Host
 	clock *Clock
-	net   *Door
+	net   *NetworkPort
 	lane  *Lane
 	disk  *Disk
 	file  port.File
@@ -42,11 +42,11 @@ func startPinger(t testing.TB, h *Host, peers []port.Peer) *pinger {
 	return p
 }
 
-// Greeted implements Member.
-func (p *pinger) Greeted(port.MemberID, port.Formats) {}
+// PeerConnected implements Member.
+func (p *pinger) PeerConnected(port.MemberID, port.Formats) {}
 
-// Dismissed implements Process.
-func (p *pinger) Dismissed(port.MemberID) {}
+// ReportedRemoved implements Process.
+func (p *pinger) ReportedRemoved(port.MemberID) {}
 
 // Gone implements Member.
 func (p *pinger) Gone(port.MemberID) {}
@@ -69,12 +69,12 @@ func (p *pinger) beat(n byte) {
 func (p *pinger) Receive(from port.MemberID, payload []byte) { p.got = append(p.got, payload...) }
 func (p *pinger) EndTurn()                                   { p.turns++ }
 
-var fair = Weather{DelayLeast: 200 * time.Microsecond, DelayMost: 2 * time.Millisecond, DelayTail: 100 * time.Millisecond}
+var fair = LinkConditions{MinDelay: 200 * time.Microsecond, MaxDelay: 2 * time.Millisecond, DelayTail: 100 * time.Millisecond}
 
-func twoPingers(t testing.TB, seed uint64, tr *Tracer, wt Weather) (*World, []*pinger) {
+func twoPingers(t testing.TB, seed uint64, tr *Tracer, wt LinkConditions) (*World, []*pinger) {
 	w := New(seed, tr)
 	a, b := w.AddHost(1, 0), w.AddHost(2, 100_000)
-	w.Net().SetWeather(wt)
+	w.Net().SetConditions(wt)
 	peers := []port.Peer{{ID: 1}, {ID: 2}}
 	return w, []*pinger{startPinger(t, a, peers), startPinger(t, b, peers)}
 }
@@ -85,8 +85,8 @@ func run(w *World, until time.Duration) {
 }
 
 func TestWorld_OneSeedOneFingerprint(t *testing.T) {
-	foul := Weather{Loss: 100, Repeat: 100, Reorder: 300, Tail: 50,
-		DelayLeast: time.Millisecond, DelayMost: 9 * time.Millisecond, DelayTail: 200 * time.Millisecond}
+	foul := LinkConditions{Loss: 100, Repeat: 100, Reorder: 300, Tail: 50,
+		MinDelay: time.Millisecond, MaxDelay: 9 * time.Millisecond, DelayTail: 200 * time.Millisecond}
 	life := func(seed uint64) (string, uint64) {
 		var trace bytes.Buffer
 		tr := NewTracer(&trace)
@@ -130,7 +130,7 @@ func TestClock_RunsAtItsRateAndIsNeverEarly(t *testing.T) {
 	}
 }
 
-func TestNetwork_InFairWeatherKeepsOrderAndLosesNothing(t *testing.T) {
+func TestNetwork_WithoutFaultsKeepsOrderAndLosesNothing(t *testing.T) {
 	w, ps := twoPingers(t, 2, nil, fair)
 	run(w, 5*time.Second)
 	got := ps[0].got
@@ -154,7 +154,7 @@ func TestNetwork_BlockCutsOneDirectionOnly(t *testing.T) {
 	w.Net().Unblock(ps[0].host, ps[1].host)
 	run(w, 2*time.Second)
 	if len(ps[1].got) == 0 {
-		t.Fatal("nothing came after the link was mended")
+		t.Fatal("nothing came after the link was healed")
 	}
 }
 

@@ -46,9 +46,9 @@ func Join(list []Range) Ranges {
 	return merged
 }
 
-// Reach returns the End of the range that contains key. It takes logarithmic time, and does not
+// EndOf returns the End of the range that contains key. It takes logarithmic time, and does not
 // allocate.
-func Reach[K string | []byte](s Ranges, key K) (end string, ok bool) {
+func EndOf[K string | []byte](s Ranges, key K) (end string, ok bool) {
 	after := sort.Search(len(s), func(i int) bool { return s[i].Start > string(key) })
 	if after == 0 {
 		return "", false

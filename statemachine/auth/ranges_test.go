@@ -34,7 +34,7 @@ func TestJoin(t *testing.T) {
 		key, end string
 		holds    bool
 	}{{"", "", false}, {"a", "bb", true}, {"ba", "bb", true}, {"bb", "", false}, {"c", "", true}, {"z", "", true}} {
-		if end, holds := auth.Reach(joined, c.key); end != c.end || holds != c.holds {
+		if end, holds := auth.EndOf(joined, c.key); end != c.end || holds != c.holds {
 			t.Errorf("%q is held up to %q: %v; want %q: %v", c.key, end, holds, c.end, c.holds)
 		}
 	}

@@ -19,11 +19,11 @@ type Version uint8
 const (
 	// Batches is the format of detcd 0.1.0. An entry is a batch of requests, or a Raft
 	// configuration change with an initial member in JSON. Its code is in
-	// statemachine/internal/entry/legacy.go, which can be deleted with this version.
+	// statemachine/logentry/legacy.go, which can be deleted with this version.
 	Batches Version = 1 + iota
-	// Envelopes wraps every proposal in an envelope with its origin, callers, trace and body: a
+	// ProposalHeaders gives every proposal a header with its origin, callers, trace and body: a
 	// batch, a membership change or an administrative action. The state holds the format version.
-	Envelopes
+	ProposalHeaders
 	// Users adds users, roles and permissions. Requests and membership changes are authorized by
 	// their callers.
 	Users
@@ -43,11 +43,11 @@ const (
 	Authors
 	// Departures adds to the state the removed members whose votes may still be needed. A batch is
 	// sent to the leader of one term. Builds that read this version send hints
-	// (node/internal/peer/hints.go), and recognize their own member/snap/db
-	// (node/datadir/guard.go). Entries are unchanged.
+	// (node/peer/hints.go), and recognize their own member/snap/db
+	// (node/storage/datadir/guard.go). Entries are unchanged.
 	Departures
-	// Findings adds read sets to entries, and hot keys to the state.
-	Findings
+	// ReadSets adds read sets to entries, and hot keys to the state.
+	ReadSets
 	// Backups adds the name and progress of the backup series to the state, and entries that update
 	// them.
 	Backups
@@ -75,34 +75,34 @@ const (
 	Oldest = Batches
 	// Newest is the newest version that this build reads. The build tag detcd_oldformat lowers it
 	// by one, for manual tests of mixed clusters. Tests and the simulator use
-	// node.Config.KnownFormat.
+	// core.Config.KnownFormat.
 	Newest = newest
 )
 
 // Parts are the encodings of a version. Each is the number of the version that introduced it.
 type Parts struct {
-	Envelope Version // package entry (legacy.go for 1); a log entry begins with this number
+	Proposal Version // package logentry (legacy.go for 1); a log entry begins with this number
 	State    Version // the snapshot stream (statemachine/snapshot.go)
 }
 
 // table has a row for each version.
 var table = [...]Parts{
-	Batches:   {Envelope: Batches, State: Batches},
-	Envelopes: {Envelope: Envelopes, State: Envelopes},
-	Users:     {Envelope: Users, State: Users},
+	Batches:         {Proposal: Batches, State: Batches},
+	ProposalHeaders: {Proposal: ProposalHeaders, State: ProposalHeaders},
+	Users:           {Proposal: Users, State: Users},
 
-	Comparison: {Envelope: Users, State: Users},
-	MemberDir:  {Envelope: Users, State: Users},
-	ValueFiles: {Envelope: Users, State: Users},
-	Reserve:    {Envelope: Users, State: Reserve},
-	Authors:    {Envelope: Authors, State: Authors},
-	Departures: {Envelope: Authors, State: Departures},
-	Findings:   {Envelope: Findings, State: Findings},
-	Backups:    {Envelope: Backups, State: Backups},
-	Shadows:    {Envelope: Backups, State: Shadows},
-	FileNames:  {Envelope: Backups, State: FileNames},
+	Comparison: {Proposal: Users, State: Users},
+	MemberDir:  {Proposal: Users, State: Users},
+	ValueFiles: {Proposal: Users, State: Users},
+	Reserve:    {Proposal: Users, State: Reserve},
+	Authors:    {Proposal: Authors, State: Authors},
+	Departures: {Proposal: Authors, State: Departures},
+	ReadSets:   {Proposal: ReadSets, State: ReadSets},
+	Backups:    {Proposal: Backups, State: Backups},
+	Shadows:    {Proposal: Backups, State: Shadows},
+	FileNames:  {Proposal: Backups, State: FileNames},
 
-	BackupLinks: {Envelope: BackupLinks, State: BackupLinks},
+	BackupLinks: {Proposal: BackupLinks, State: BackupLinks},
 }
 
 // Parts returns v's encodings. It panics if v is unknown.
@@ -117,12 +117,12 @@ func (v Version) Parts() Parts {
 // member reads any that it finds at startup. To keep a rollback possible, a new number is written
 // only once the cluster's format version allows it.
 const (
-	Log      = 1 // node/wal: segment headers
-	Reach    = 1 // node/wal: the watermark file
-	Snapshot = 1 // node/snapshot: the file around the stream
-	Timeline = 1 // node/timeline: the times at which entries were applied
-	Values   = 1 // node/values: value files
-	Archive  = 1 // node/archive: the content of log segments in a bucket
+	Log       = 1 // node/storage/wal: segment headers
+	Watermark = 1 // node/storage/wal: the watermark file
+	Snapshot  = 1 // node/storage/snapshot: the file around the stream
+	Timeline  = 1 // node/storage/entrytimes: the times at which entries were applied
+	Values    = 1 // node/storage/values: value files
+	Archive   = 1 // node/backup/archive: the content of log segments in a bucket
 
 	// Wire and WireOldest are the newest and oldest peer protocol (frames and message kinds) of
 	// this build. Two members use the newest common one. Version 2 added handshake payloads, by

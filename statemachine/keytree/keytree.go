@@ -369,7 +369,7 @@ func (t *Tree) Delete(key []byte) (id uint32, ok bool) {
 	return id, true
 }
 
-// DeleteRun removes consecutive keys of one leaf, as Iterator.Some returns them.
+// DeleteRun removes consecutive keys of one leaf, as Iterator.NextBatch returns them.
 func (t *Tree) DeleteRun(ids []uint32) {
 	t.root = t.remove(t.root, t.keyOf(ids[0]), ids)
 	t.size -= len(ids)
@@ -457,8 +457,8 @@ func (t *Tree) From(key []byte) (it Iterator) {
 	return it
 }
 
-// Ahead enables prefetching of leaves for a long scan, so that their cache misses overlap.
-func (it *Iterator) Ahead() {
+// EnablePrefetch enables prefetching of leaves for a long scan, so that their cache misses overlap.
+func (it *Iterator) EnablePrefetch() {
 	it.prefetching = true
 	it.prefetch()
 }
@@ -497,8 +497,8 @@ func (it *Iterator) Next() (id uint32, ok bool) {
 	return it.leaf.slots[it.pos-1].id, true
 }
 
-// Some fills ids with those of the next keys, and returns their count, which is 0 only at the end.
-func (it *Iterator) Some(ids []uint32) (n int) {
+// NextBatch fills ids with those of the next keys, and returns their count, which is 0 only at the end.
+func (it *Iterator) NextBatch(ids []uint32) (n int) {
 	for it.pos == len(it.leaf.slots) {
 		if !it.nextLeaf() {
 			return 0

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // owner gives numbers to keys, which it never forgets.
@@ -35,7 +35,7 @@ func (o *owner) all(t rapid.TB, tree *Tree, from []byte) (keys [][]byte) {
 	}
 	it = tree.From(from)
 	at, some := 0, make([]uint32, 1+len(keys)%20)
-	for n := it.Some(some); n > 0; n = it.Some(some) {
+	for n := it.NextBatch(some); n > 0; n = it.NextBatch(some) {
 		for _, number := range some[:n] {
 			if at == len(keys) || !bytes.Equal(o.keyOf(number), keys[at]) {
 				t.Fatalf("several at a time, place %d has %q", at, o.keyOf(number))
@@ -148,7 +148,7 @@ func TestTree_IsASortedSlice(t *testing.T) {
 				ids := make([]uint32, rapid.IntRange(1, maxLeafSlots).Draw(t, "length"))
 				for n := rapid.IntRange(1, 40).Draw(t, "runs"); n > 0 && at < len(want); n-- {
 					it := tree.From(from)
-					run := ids[:it.Some(ids)]
+					run := ids[:it.NextBatch(ids)]
 					tree.DeleteRun(run)
 					want = slices.Delete(want, at, at+len(run))
 				}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // Superseded versions are rarely read once watchers have received them, so their small values age
@@ -142,7 +142,7 @@ var (
 )
 
 // Aged records the pieces that a's key-values were written to, and drops them from memory.
-func (s *Store) Aged(a *Aging, pieces []Piece) {
+func (s *Store) Aged(a *Aging, pieces []Extent) {
 	values := a.values
 	for _, block := range a.blocks {
 		n := block.valueCount
@@ -188,7 +188,7 @@ func (s *Store) AgedUpTo() int64 { return s.agedUpTo }
 
 // makeSlim replaces a block with a slim block without these values. A version that a compaction has
 // hidden meanwhile keeps its value: views in use may read it, and its slot would never be freed.
-func (s *Store) makeSlim(blockID uint32, values []agingValue, pieces []Piece) {
+func (s *Store) makeSlim(blockID uint32, values []agingValue, pieces []Extent) {
 	s.stopAging(blockID)
 	if s.openBlock == blockID {
 		s.openBlock = 0
@@ -213,7 +213,7 @@ func (s *Store) makeSlim(blockID uint32, values []agingValue, pieces []Piece) {
 			copy(slim.words[filled:], values[i].external)
 			dst.copyChainFrom(v)
 			handle, main := dst.handle(), dst.Main()
-			loc := valueLocation{piece: pieces[i], size: handle.size, chain: v.chain(), main: main}
+			loc := valueLocation{extent: pieces[i], size: handle.size, chain: v.chain(), main: main}
 			handle.slot = s.external.add(loc)
 			s.agedUpTo = max(s.agedUpTo, main)
 		} else {

@@ -24,8 +24,8 @@ func (s *Store) WholeOf(c Change) ([]byte, error) {
 	return s.loadExternal(c.handle, fields.Key, Revision{fields.Mod, int64(c.Sub)})
 }
 
-// Outside reports whether the value is external, so that KV lacks it.
-func (c *Change) Outside() bool { return c.handle != nil }
+// External reports whether the value is external, so that KV lacks it.
+func (c *Change) External() bool { return c.handle != nil }
 
 // Size returns the size in bytes of the complete key-value.
 func (c *Change) Size() int {
@@ -62,7 +62,7 @@ func (s *Store) storeChange(chain uint32, fields *KeyValue, c Change) (p version
 	} else {
 		c.location.chain = chain
 		c.location.main = fields.Mod
-		s.external.lastReferencedFile = max(s.external.lastReferencedFile, c.location.piece.File)
+		s.external.lastReferencedFile = max(s.external.lastReferencedFile, c.location.extent.File)
 		p, v = s.storeHandle(s.nextLayout(chain, c.Sub, c.Signature), fields, *c.handle, *c.location)
 	}
 	if delta != nil {

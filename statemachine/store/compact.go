@@ -1,6 +1,8 @@
 package store
 
-import "github.com/detcd/detcd/mark"
+import (
+	"github.com/detcd/detcd/internal/mark"
+)
 
 // A compaction pass removes the versions that are unreadable from a target revision on. The writer
 // calls BeginPass, and then CompactEvent for each event up to the target, oldest first. Unused

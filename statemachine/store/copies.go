@@ -41,13 +41,13 @@ func (ext *externalValues) checkCopies() error {
 		if loc.kv == nil {
 			have.fileOnly++
 		}
-		if loc.piece == (Piece{}) {
+		if loc.extent == (Extent{}) {
 			have.unwritten++
 			have.unwrittenBytes += int64(len(loc.kv))
 			continue
 		}
-		have.fileBytes += int64(loc.piece.Bytes)
-		files[loc.piece.File] += int64(loc.piece.Bytes)
+		have.fileBytes += int64(loc.extent.Bytes)
+		files[loc.extent.File] += int64(loc.extent.Bytes)
 	}
 	counted := counters{ext.bytes, ext.fileBytes, ext.unwrittenBytes,
 		ext.fileOnly, ext.unwrittenCount}

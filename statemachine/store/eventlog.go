@@ -3,7 +3,7 @@ package store
 import (
 	"sort"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // eventsPerChunk is the number of events in one allocation. With inlineBlocksPerChunk and Go's

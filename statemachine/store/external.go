@@ -6,17 +6,17 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // Large values are external: the block holds the key-value without its value, followed by a handle.
 // The complete key-value starts in its own allocation, and later moves to a value file. Reading it
 // then waits for the disk.
 
-// Outside configures external values: which values are stored outside the blocks, and where. The
+// External configures external values: which values are stored outside the blocks, and where. The
 // zero value keeps all values inline. The setting is local, and other members cannot observe it.
-type Outside struct {
+type External struct {
 	// From is the minimum size in bytes of an external value; 0 means that none is external.
 	From int
 	// Budget limits the bytes of the blocks; 0 means no limit. While it is exceeded, values of at
@@ -28,17 +28,17 @@ type Outside struct {
 	AgingFrom int
 	// Files holds the values that are not in memory.
 	Files ValueFiles
-	// Filed allows value files regardless of the cluster's format version.
-	Filed bool
+	// FilesAllowed allows value files regardless of the cluster's format version.
+	FilesAllowed bool
 	// Damaged, if not nil, is called for each unreadable value, on the reader's goroutine.
 	Damaged func(*ValueError)
 	// Write, if not nil, writes key-values to the files whenever more than Memory bytes are
 	// unwritten during a restore, an import or Machine.Shrink. If it returns neither pieces nor an
 	// error, these and all later values stay in memory.
-	Write  func(values []Unwritten) ([]Piece, error)
+	Write  func(values []Unwritten) ([]Extent, error)
 	Memory int64
 	// WriteAging is like Write for superseded values, when the aging blocks exceed History bytes.
-	WriteAging func(*Aging) ([]Piece, error)
+	WriteAging func(*Aging) ([]Extent, error)
 	History    int64
 	// BuildDeltas makes Store.Replaced also report versions during a restore or import.
 	BuildDeltas bool
@@ -64,9 +64,9 @@ func handleOf(kv []byte) valueHandle {
 
 // valueLocation is the location of an external key-value. It is immutable: a move replaces it.
 type valueLocation struct {
-	kv    []byte // nil if only in a file
-	piece Piece  // zero if only in memory
-	size  uint32 // of the key-value, in bytes
+	kv     []byte // nil if only in a file
+	extent Extent // zero if only in memory
+	size   uint32 // of the key-value, in bytes
 	// chain and main identify the version; see Store.versionOf.
 	chain uint32
 	main  int64
@@ -80,7 +80,7 @@ type valueLocation struct {
 
 // externalValues tracks the external key-values of a store.
 type externalValues struct {
-	Outside
+	External
 	pages    atomicArray[slotPage]
 	hasLarge atomic.Bool // some key's newest version has been external
 
@@ -122,7 +122,7 @@ func (ext *externalValues) add(loc valueLocation) uint32 {
 	if slot := ext.addShortRecord(&loc); slot != 0 {
 		ext.bytes += int64(loc.size)
 		ext.fileOnly++
-		ext.addFileUse(loc.piece, 1)
+		ext.addFileUse(loc.extent, 1)
 		return slot
 	}
 	slot := ext.newSlot()
@@ -139,8 +139,8 @@ func (ext *externalValues) register(slot uint32, loc *valueLocation) {
 		ext.fileOnly++
 	}
 	ext.store(slot, loc)
-	if loc.piece != (Piece{}) {
-		ext.addFileUse(loc.piece, 1)
+	if loc.extent != (Extent{}) {
+		ext.addFileUse(loc.extent, 1)
 		return
 	}
 	if len(ext.unwritten) > 2*ext.unwrittenCount+64 {
@@ -171,8 +171,8 @@ func (ext *externalValues) unregister(loc *valueLocation) {
 	if loc.kv == nil {
 		ext.fileOnly--
 	}
-	if loc.piece != (Piece{}) {
-		ext.addFileUse(loc.piece, -1)
+	if loc.extent != (Extent{}) {
+		ext.addFileUse(loc.extent, -1)
 		return
 	}
 	ext.unwrittenCount--
@@ -180,7 +180,7 @@ func (ext *externalValues) unregister(loc *valueLocation) {
 }
 
 // addFileUse adds a piece to its file's live bytes, or subtracts it if sign is -1.
-func (ext *externalValues) addFileUse(p Piece, sign int64) {
+func (ext *externalValues) addFileUse(p Extent, sign int64) {
 	if ext.files == nil {
 		ext.files = map[uint32]FileUse{}
 	}
@@ -240,14 +240,14 @@ func (ext *externalValues) read(slot uint32) ([]byte, error) {
 	if kv := ext.slot(slot).resident(); kv != nil {
 		return kv, nil
 	}
-	return ext.readWith(ext.Files.ReadPiece, slot)
+	return ext.readWith(ext.Files.ReadExtent, slot)
 }
 
-// pieceReader is ValueFiles.ReadPiece, or PackedFiles.ReadPacked.
-type pieceReader func(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
+// extentReader is ValueFiles.ReadExtent, or PackedFiles.ReadPacked.
+type extentReader func(p Extent, size int, base func() ([]byte, error)) ([]byte, error)
 
 // readWith is like read, but uses readPiece. It retries if the value moves during a failed read.
-func (ext *externalValues) readWith(readPiece pieceReader, slot uint32) ([]byte, error) {
+func (ext *externalValues) readWith(readPiece extentReader, slot uint32) ([]byte, error) {
 	for {
 		loc := ext.slot(slot).Load()
 		if loc.kv != nil {
@@ -259,7 +259,7 @@ func (ext *externalValues) readWith(readPiece pieceReader, slot uint32) ([]byte,
 			}
 			return ext.read(loc.baseSlot)
 		}
-		kv, err := readPiece(loc.piece, int(loc.size), base)
+		kv, err := readPiece(loc.extent, int(loc.size), base)
 		if err == nil || ext.isAt(slot, loc) {
 			return kv, err
 		}
@@ -311,7 +311,7 @@ func (s *Store) shouldExternalize(valueSize int) bool {
 	return true
 }
 
-// overBudget reports whether the blocks exceed Outside.Budget, and values can move to files.
+// overBudget reports whether the blocks exceed External.Budget, and values can move to files.
 func (s *Store) overBudget() bool {
 	ext := &s.external
 	return ext.canUseFiles() && ext.From > 0 && ext.Budget > 0 && int64(s.totalWords)*8 > ext.Budget
@@ -372,7 +372,7 @@ func (s *Store) LoadedBytes(v *Version, packed bool) int {
 	case loc.kv != nil:
 		return 0
 	case packed && loc.baseSlot == 0:
-		return int(min(loc.piece.Bytes, loc.size))
+		return int(min(loc.extent.Bytes, loc.size))
 	}
 	return v.Size()
 }

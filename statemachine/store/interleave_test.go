@@ -5,7 +5,7 @@ package store
 import (
 	"testing"
 
-	"github.com/detcd/detcd/interleave/explore"
+	"github.com/detcd/detcd/internal/interleave/explore"
 )
 
 // A reader sees one of the locations that a value has had, never a mix of two.
@@ -14,7 +14,7 @@ func TestInterleave_RecordIsRewrittenBesideAReader(t *testing.T) {
 		var o externalValues
 		slot := o.add(valueLocation{kv: []byte("v")})
 		move := func(n uint32) {
-			now := &valueLocation{piece: Piece{n, n, int64(n)}, size: n, chain: n, main: int64(n)}
+			now := &valueLocation{extent: Extent{n, n, int64(n)}, size: n, chain: n, main: int64(n)}
 			o.replace(slot, o.slot(slot).Load(), now)
 		}
 		move(1)
@@ -26,7 +26,7 @@ func TestInterleave_RecordIsRewrittenBesideAReader(t *testing.T) {
 				return
 			}
 			n := h.size
-			if h.piece != (Piece{n, n, int64(n)}) || h.main != int64(n) || h.seq != uint64(n)+1 {
+			if h.extent != (Extent{n, n, int64(n)}) || h.main != int64(n) || h.seq != uint64(n)+1 {
 				s.Errorf("the slot has %+v", *h)
 			}
 		})

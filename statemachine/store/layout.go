@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"unsafe"
 
-	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/atomic"
 )
 
 // A version has one of two memory layouts, which only this file knows. Sizes are in bytes.
@@ -51,8 +51,8 @@ const (
 	longLinkedBit   = 1 << 31
 )
 
-// SubsMost is the exclusive upper bound of Version.Sub.
-const SubsMost = longPlainBit
+// MaxSubs is the exclusive upper bound of Version.Sub.
+const MaxSubs = longPlainBit
 
 // versionLayout describes the parts of a version other than its key-value.
 type versionLayout struct {
@@ -129,20 +129,20 @@ func (v *Version) long() *longHeader   { return (*longHeader)(unsafe.Pointer(v))
 
 func (v *Version) addr(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
 
-// Outside reports whether the value is external, so that KV lacks it. Store.Whole reads it, and may
+// External reports whether the value is external, so that KV lacks it. Store.Whole reads it, and may
 // wait for the disk.
-func (v *Version) Outside() bool { return v.isLong() && v.long().sub&longExternalBit != 0 }
+func (v *Version) External() bool { return v.isLong() && v.long().sub&longExternalBit != 0 }
 
-// Alone is a cheap test that v is inline and has no older version, as for most first versions.
+// IsOnlyInline is a cheap test that v is inline and has no older version, as for most first versions.
 // False is inconclusive.
-func (v *Version) Alone() bool { return !v.isLong() }
+func (v *Version) IsOnlyInline() bool { return !v.isLong() }
 
 func (v *Version) isLinked() bool { return v.isLong() && v.long().sub&longLinkedBit != 0 }
 
 // Sub returns the sub revision: the version's index among the changes of its transaction.
 func (v *Version) Sub() int32 {
 	if v.isLong() {
-		return int32(v.long().sub % SubsMost)
+		return int32(v.long().sub % MaxSubs)
 	}
 	return int32(v.short().sub &^ shortSignedBit)
 }
@@ -199,14 +199,14 @@ func (v *Version) baseWords() int {
 }
 
 // words returns the version's size in words.
-func (v *Version) words() int { return v.baseWords() + extraWords(v.Outside(), v.isLinked()) }
+func (v *Version) words() int { return v.baseWords() + extraWords(v.External(), v.isLinked()) }
 
 // rawWords returns the version's memory.
 func (v *Version) rawWords() []uint64 { return unsafe.Slice((*uint64)(v.addr(0)), v.words()) }
 
 // handle returns nil if the value is inline.
 func (v *Version) handle() *valueHandle {
-	if !v.Outside() {
+	if !v.External() {
 		return nil
 	}
 	return (*valueHandle)(v.addr(8 * v.baseWords()))
@@ -217,7 +217,7 @@ func (v *Version) links() *skipLinks {
 	if !v.isLinked() {
 		return nil
 	}
-	return (*skipLinks)(v.addr(8 * (v.baseWords() + extraWords(v.Outside(), false))))
+	return (*skipLinks)(v.addr(8 * (v.baseWords() + extraWords(v.External(), false))))
 }
 
 // chain returns the id of the version's chain, or 0 if the version is hidden. Only the writer may

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // LinkEvery is the interval at which a key's versions have skip links to much older versions. As in

@@ -20,10 +20,10 @@ func (s *Store) Memory() int64 {
 	return bytes
 }
 
-// SetBudget changes Outside.Budget. It affects existing values at the next compaction.
+// SetBudget changes External.Budget. It affects existing values at the next compaction.
 func (s *Store) SetBudget(bytes int64) { s.external.Budget = bytes }
 
-// Fits calls Outside.Fits, if set, with the memory use of the whole state. Its error is a
+// Fits calls External.Fits, if set, with the memory use of the whole state. Its error is a
 // WriteError.
 func (s *Store) Fits(memory func() int64) error {
 	if check := s.external.Fits; check != nil {

@@ -35,7 +35,7 @@ func TestMemory_CountsLoadedDeltas(t *testing.T) {
 			for number := range int64(fullValueInterval) {
 				rev++
 				f := KeyValue{Key: fmt.Append(nil, "key/", key), Create: 1, Mod: rev, Number: number + 1}
-				h := &valueLocation{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * rev}}
+				h := &valueLocation{size: 2000, extent: Extent{File: 1, Bytes: 50, Offset: 50 * rev}}
 				if f.Number < fullValueInterval {
 					h.baseMain = rev + 1
 				}
@@ -103,7 +103,7 @@ func TestMemory_CountsThePointersOfBriefPages(t *testing.T) {
 	var slots []uint32
 	for i := range int64(1000 * slotsPerPage) {
 		f := KeyValue{Key: fmt.Append(nil, i), Create: 1, Mod: i + 1, Number: 1}
-		h := &valueLocation{size: 2000, piece: Piece{File: 1, Bytes: 50, Offset: 50 * i}}
+		h := &valueLocation{size: 2000, extent: Extent{File: 1, Bytes: 50, Offset: 50 * i}}
 		v := s.AddBase(s.NewChain(), &f, Change{handle: &valueHandle{size: 2000}, location: h}, 0)
 		slots = append(slots, v.handle().slot)
 	}

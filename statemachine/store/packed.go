@@ -5,14 +5,14 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // PackedFiles are ValueFiles that can return pieces without decompressing them.
 type PackedFiles interface {
-	// ReadPacked is like ReadPiece, but verifies and returns a compressed piece as it is stored.
+	// ReadPacked is like ReadExtent, but verifies and returns a compressed piece as it is stored.
 	// Only such a result is shorter than size.
-	ReadPacked(p Piece, size int, base func() ([]byte, error)) ([]byte, error)
+	ReadPacked(p Extent, size int, base func() ([]byte, error)) ([]byte, error)
 	// Unpack appends the decompressed key-value, of size bytes. It reads no file.
 	Unpack(to, packed []byte, size int) ([]byte, error)
 }
@@ -59,21 +59,21 @@ func (s *Store) LoadPackedWhile(
 	return packed, firstErr
 }
 
-// indexedPiece is a version's index in a result, and its last known piece.
-type indexedPiece struct {
-	Piece
+// indexedExtent is a version's index in a result, and its last known piece.
+type indexedExtent struct {
+	Extent
 	index int
 }
 
 // inFileOrder lists the external versions by file and offset. In that order the OS reads ahead on a
 // cold cache; key order would cause random reads.
-func (s *Store) inFileOrder(versions []*Version) (pieces []indexedPiece) {
+func (s *Store) inFileOrder(versions []*Version) (pieces []indexedExtent) {
 	for i, v := range versions {
 		if handle := v.handle(); handle != nil {
-			pieces = append(pieces, indexedPiece{s.external.slot(handle.slot).Load().piece, i})
+			pieces = append(pieces, indexedExtent{s.external.slot(handle.slot).Load().extent, i})
 		}
 	}
-	slices.SortStableFunc(pieces, func(a, b indexedPiece) int {
+	slices.SortStableFunc(pieces, func(a, b indexedExtent) int {
 		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Offset, b.Offset))
 	})
 	return pieces

@@ -1,23 +1,25 @@
 package store
 
-import "github.com/detcd/detcd/statemachine/keytree"
+import (
+	"github.com/detcd/detcd/statemachine/keytree"
+)
 
 // The versions of a range are scattered in memory, so each costs a cache miss. The CPU can overlap
 // misses, but only within a few hundred instructions, which is less than the work for one version.
 // So versions are prefetched ("touched") in batches.
 
-// TouchedMost is the maximum prefetch batch. The first batches are smaller, as most ranges are
+// MaxPrefetched is the maximum prefetch batch. The first batches are smaller, as most ranges are
 // short.
-const TouchedMost = 16
+const MaxPrefetched = 16
 
 // NewestFrom calls f with the newest version of each key at or above from, in order, until f
 // returns false.
 func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version) bool) {
-	var chains [TouchedMost]uint32
-	var versions [TouchedMost]*Version
+	var chains [MaxPrefetched]uint32
+	var versions [MaxPrefetched]*Version
 	it := t.From(from)
-	for batch := 1; ; batch = min(2*batch, TouchedMost) {
-		n := it.Some(chains[:batch])
+	for batch := 1; ; batch = min(2*batch, MaxPrefetched) {
+		n := it.NextBatch(chains[:batch])
 		if n == 0 {
 			return
 		}
@@ -35,14 +37,14 @@ func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version)
 	}
 }
 
-// SearchedMost is the prefetch batch of a search. It exceeds TouchedMost, as a search visits all
+// MaxSearched is the prefetch batch of a search. It exceeds MaxPrefetched, as a search visits all
 // keys.
-const SearchedMost = 64
+const MaxSearched = 64
 
 // NewestOf is Newest for several chains, and prefetches the versions. Each step is a short loop, so
 // that its cache misses overlap.
-func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
-	var ptrs [SearchedMost]versionPtr
+func (s *Store) NewestOf(chains []uint32, newest *[MaxSearched]*Version) {
+	var ptrs [MaxSearched]versionPtr
 	for i, chain := range chains {
 		ptrs[i] = s.newestPtr(chain)
 	}
@@ -52,9 +54,9 @@ func (s *Store) NewestOf(chains []uint32, newest *[SearchedMost]*Version) {
 	Touch(newest[:len(chains)])
 }
 
-// TouchBefore prefetches the predecessors of at most SearchedMost versions.
+// TouchBefore prefetches the predecessors of at most MaxSearched versions.
 func (s *Store) TouchBefore(versions []*Version) {
-	var prev [SearchedMost]*Version
+	var prev [MaxSearched]*Version
 	n := 0
 	for _, v := range versions {
 		if p := v.prevPtr(); p != 0 {

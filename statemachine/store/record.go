@@ -3,7 +3,7 @@ package store
 import (
 	"math"
 
-	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/atomic"
 )
 
 // recordPage has a record for each slot of a page.
@@ -44,8 +44,8 @@ func (loc *valueLocation) fitsRecord() bool {
 // write sets the record to loc.
 func (r *record) write(loc *valueLocation) {
 	r.seq.Store(rewriting)
-	r.fileAndBytes.Store(joinHalves(loc.piece.File, loc.piece.Bytes))
-	r.offset.Store(loc.piece.Offset)
+	r.fileAndBytes.Store(joinHalves(loc.extent.File, loc.extent.Bytes))
+	r.offset.Store(loc.extent.Offset)
 	r.sizeAndChain.Store(joinHalves(loc.size, loc.chain))
 	r.main.Store(loc.main)
 	r.baseAndAge.Store(joinHalves(loc.baseSlot, uint32(loc.baseMain-loc.main)))
@@ -56,8 +56,8 @@ func (r *record) write(loc *valueLocation) {
 // rewritten meanwhile.
 func (r *record) read(seq int64, loc *valueLocation) bool {
 	*loc = valueLocation{seq: uint64(seq), main: r.main.Load()}
-	loc.piece.File, loc.piece.Bytes = splitHalves(r.fileAndBytes.Load())
-	loc.piece.Offset = r.offset.Load()
+	loc.extent.File, loc.extent.Bytes = splitHalves(r.fileAndBytes.Load())
+	loc.extent.Offset = r.offset.Load()
 	loc.size, loc.chain = splitHalves(r.sizeAndChain.Load())
 	if base, age := splitHalves(r.baseAndAge.Load()); base != 0 {
 		loc.baseSlot = base

@@ -4,7 +4,7 @@ import "hash/crc32"
 
 // CheckValues scrubs about budget bytes of values in files, starting at slot from. It returns the
 // next slot, or 0 at the end, and the ValueError of the first corrupt value. It reports each one to
-// Outside.Damaged. retiredBefore must come from a view that the caller has pinned. Any goroutine
+// External.Damaged. retiredBefore must come from a view that the caller has pinned. Any goroutine
 // may call it. It waits for the disk.
 func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (next uint32, err error) {
 	end := uint32(s.external.pages.len() * slotsPerPage)
@@ -18,10 +18,10 @@ func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (n
 			return slot, err
 		}
 		loc := s.external.slot(slot).loadInto(new(valueLocation))
-		if loc == nil || loc.piece == (Piece{}) || retired[slot] {
+		if loc == nil || loc.extent == (Extent{}) || retired[slot] {
 			continue
 		}
-		budget -= int64(loc.piece.Bytes)
+		budget -= int64(loc.extent.Bytes)
 		if v := s.versionOf(loc, slot); v != nil {
 			_, readErr := s.Whole(v)
 			if err == nil {
@@ -47,9 +47,9 @@ func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
 	return nil
 }
 
-// Mend repairs a version that is not InMemory with a copy of its key-value. It returns false if
+// RepairValue repairs a version that is not InMemory with a copy of its key-value. It returns false if
 // kv's size or checksum differs.
-func (s *Store) Mend(v *Version, kv []byte) bool {
+func (s *Store) RepairValue(v *Version, kv []byte) bool {
 	handle := v.handle()
 	if len(kv) != int(handle.size) || crc32.Checksum(kv, castagnoli) != handle.crc {
 		return false
@@ -57,7 +57,7 @@ func (s *Store) Mend(v *Version, kv []byte) bool {
 	oldLoc := s.external.slot(handle.slot).Load()
 	newLoc := *oldLoc
 	newLoc.kv = kv
-	newLoc.piece = Piece{}
+	newLoc.extent = Extent{}
 	newLoc.baseSlot = 0
 	newLoc.baseMain = 0
 	s.external.replace(handle.slot, oldLoc, &newLoc)

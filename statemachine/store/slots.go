@@ -3,8 +3,8 @@ package store
 import (
 	"math"
 
-	"github.com/detcd/detcd/interleave/atomic"
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // A slot holds the location of an external key-value. While the value is in memory, the slot points
@@ -113,8 +113,8 @@ func (s slotRef) loadShortRecord(scratch *valueLocation) *valueLocation {
 	}
 	r := &page.records[s.i]
 	*scratch = valueLocation{
-		piece: Piece{File: r.file, Bytes: uint32(r.bytes), Offset: int64(r.offset)},
-		size:  uint32(r.size), chain: r.chain, main: page.firstMain + int64(r.mainDelta),
+		extent: Extent{File: r.file, Bytes: uint32(r.bytes), Offset: int64(r.offset)},
+		size:   uint32(r.size), chain: r.chain, main: page.firstMain + int64(r.mainDelta),
 		seq: page.firstSeq + uint64(s.i),
 	}
 	return scratch
@@ -194,7 +194,7 @@ func (ext *externalValues) newSlot() (slot uint32) {
 
 // addShortRecord stores loc as a short record, and returns its slot, or 0 if loc does not fit.
 func (ext *externalValues) addShortRecord(loc *valueLocation) uint32 {
-	p := loc.piece
+	p := loc.extent
 	if loc.kv != nil || loc.baseMain != 0 || p.Offset > math.MaxUint32 ||
 		max(p.Bytes, loc.size) > math.MaxUint16 {
 		return 0

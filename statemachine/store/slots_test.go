@@ -10,13 +10,13 @@ import (
 func TestSlots_KeepWhatTheyAreGiven(t *testing.T) {
 	var o externalValues
 	for _, h := range []valueLocation{
-		{piece: Piece{1, 9, 0}, size: 5, chain: 3, main: 1 << 40},
-		{piece: Piece{math.MaxUint32, math.MaxUint16, math.MaxUint32}, main: 1<<40 - 1<<31},
-		{piece: Piece{1, 9, 0}, main: 1<<40 + 1<<31},
-		{piece: Piece{1, 9, math.MaxUint32 + 1}, main: 1 << 40},
-		{piece: Piece{1, math.MaxUint16 + 1, 0}, main: 1 << 40},
-		{piece: Piece{1, 9, 0}, size: math.MaxUint16 + 1, main: 1 << 40},
-		{piece: Piece{1, 9, 0}, main: 1 << 40, baseMain: 1<<40 + 1},
+		{extent: Extent{1, 9, 0}, size: 5, chain: 3, main: 1 << 40},
+		{extent: Extent{math.MaxUint32, math.MaxUint16, math.MaxUint32}, main: 1<<40 - 1<<31},
+		{extent: Extent{1, 9, 0}, main: 1<<40 + 1<<31},
+		{extent: Extent{1, 9, math.MaxUint32 + 1}, main: 1 << 40},
+		{extent: Extent{1, math.MaxUint16 + 1, 0}, main: 1 << 40},
+		{extent: Extent{1, 9, 0}, size: math.MaxUint16 + 1, main: 1 << 40},
+		{extent: Extent{1, 9, 0}, main: 1 << 40, baseMain: 1<<40 + 1},
 	} {
 		slot := o.add(h)
 		got := o.slot(slot).Load()
@@ -37,13 +37,13 @@ func TestSlots_Records(t *testing.T) {
 		valueLocation
 		pointer bool
 	}{
-		{valueLocation{piece: Piece{1, 9, 0}, size: 5, chain: 3, main: 7}, false},
-		{valueLocation{piece: Piece{most, most, math.MaxInt64}, size: most, chain: most, main: 1 << 62}, false},
-		{valueLocation{piece: Piece{1, 9, 0}, main: 7, baseSlot: most, baseMain: 7 + most}, false},
-		{valueLocation{piece: Piece{1, 9, 0}, main: 7, baseSlot: 1, baseMain: 8 + most}, true},
-		{valueLocation{piece: Piece{1, 9, 0}, main: 7, baseMain: 8}, true},
+		{valueLocation{extent: Extent{1, 9, 0}, size: 5, chain: 3, main: 7}, false},
+		{valueLocation{extent: Extent{most, most, math.MaxInt64}, size: most, chain: most, main: 1 << 62}, false},
+		{valueLocation{extent: Extent{1, 9, 0}, main: 7, baseSlot: most, baseMain: 7 + most}, false},
+		{valueLocation{extent: Extent{1, 9, 0}, main: 7, baseSlot: 1, baseMain: 8 + most}, true},
+		{valueLocation{extent: Extent{1, 9, 0}, main: 7, baseMain: 8}, true},
 		{valueLocation{kv: []byte("repaired"), size: 8}, true},
-		{valueLocation{piece: Piece{2, 9, 0}, size: 8}, false},
+		{valueLocation{extent: Extent{2, 9, 0}, size: 8}, false},
 	} {
 		was := o.slot(slot).Load()
 		o.replace(slot, was, &c.valueLocation)

@@ -1,7 +1,7 @@
 package store
 
 import (
-	"github.com/detcd/detcd/interleave/atomic"
+	"github.com/detcd/detcd/internal/interleave/atomic"
 )
 
 // versionPtr is a pointer to a version that the garbage collector need not scan. The upper half is
@@ -196,7 +196,7 @@ func (s *Store) At(chain uint32, rev int64) *Version {
 // Seen is like At, given the chain's newest version. It also counts the newer versions visited.
 func (s *Store) Seen(newest *Version, rev int64) (v *Version, skipped int) {
 	for v = newest; v != nil; v = s.Towards(v, rev) {
-		if main, tombstone := v.Made(); main <= rev {
+		if main, tombstone := v.ModRevision(); main <= rev {
 			if tombstone {
 				return nil, skipped
 			}
@@ -210,7 +210,7 @@ func (s *Store) Seen(newest *Version, rev int64) (v *Version, skipped int) {
 // AsOf returns a chain's version or tombstone at rev, and its main revision.
 func (s *Store) AsOf(newest *Version, rev int64) (v *Version, main int64, tombstone bool) {
 	for v = newest; ; v = s.Towards(v, rev) {
-		if main, tombstone = v.Made(); main <= rev {
+		if main, tombstone = v.ModRevision(); main <= rev {
 			return v, main, tombstone
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/detcd/detcd/mark"
-	"github.com/detcd/detcd/statemachine/internal/codec"
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine/codec"
 )
 
 // A snapshot for a peer may contain a value in its stored form, compressed or as a delta, so that
@@ -23,7 +23,7 @@ type StoredFiles interface {
 	// DecodeStored appends the key-value, of size bytes, of a stored form that is not a delta.
 	DecodeStored(dst, stored []byte, size int) ([]byte, error)
 	// WriteStored appends a stored form. The piece is readable after Flush.
-	WriteStored(stored []byte) (Piece, error)
+	WriteStored(stored []byte) (Extent, error)
 	Flush() error
 }
 
@@ -37,17 +37,17 @@ const maxStoredBytes = 1 << 30
 // snapshot's revision. If it reports false, the caller uses WholeOf, which also handles a piece
 // that has moved or is damaged.
 func (s *Store) AppendStored(
-	b []byte, c Change, rev int64, read func(Piece) ([]byte, error),
+	b []byte, c Change, rev int64, read func(Extent) ([]byte, error),
 ) (_ []byte, ok bool) {
 	if c.handle == nil {
 		return b, false
 	}
 	loc := s.external.slot(c.handle.slot).loadInto(new(valueLocation))
-	aged := int(loc.size) < s.LongFrom() // the receiver would not keep the stored form
-	if loc.piece == (Piece{}) || loc.baseMain > rev || aged {
+	aged := int(loc.size) < s.LargeValueSize() // the receiver would not keep the stored form
+	if loc.extent == (Extent{}) || loc.baseMain > rev || aged {
 		return b, false
 	}
-	stored, err := read(loc.piece)
+	stored, err := read(loc.extent)
 	if err != nil {
 		return b, false
 	}
@@ -120,7 +120,7 @@ func (in *StoredIntake) ReadStored(c *Change, b []byte) (err error) {
 		return &WriteError{err}
 	}
 	c.handle = &handle
-	c.location = &valueLocation{size: handle.size, piece: piece, baseMain: int64(base)}
+	c.location = &valueLocation{size: handle.size, extent: piece, baseMain: int64(base)}
 	return nil
 }
 
@@ -130,11 +130,11 @@ func (in *StoredIntake) VerifyDeltas(c Change, prev *Version) error {
 		return nil
 	}
 	kv := c.KV
-	if c.Outside() {
+	if c.External() {
 		kv = in.whole
 	}
 	ext := &in.store.external
-	for v := prev; v != nil && v.Outside(); v = in.store.Before(v) {
+	for v := prev; v != nil && v.External(); v = in.store.Before(v) {
 		loc := ext.slot(v.handle().slot).loadInto(new(valueLocation))
 		if loc.baseMain == 0 {
 			break
@@ -143,7 +143,7 @@ func (in *StoredIntake) VerifyDeltas(c Change, prev *Version) error {
 		if err != nil {
 			return &WriteError{err}
 		}
-		kv, err = ext.Files.ReadPiece(loc.piece, int(loc.size), func() ([]byte, error) {
+		kv, err = ext.Files.ReadExtent(loc.extent, int(loc.size), func() ([]byte, error) {
 			return kv, nil
 		})
 		if err != nil {

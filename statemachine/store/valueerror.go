@@ -35,7 +35,7 @@ func (e *ValueError) Repeats(earlier *ValueError) bool {
 
 var errValueMismatch = errors.New("the files of values hold something else in its place")
 
-// reportUnreadable calls Outside.Damaged, and returns the ValueError.
+// reportUnreadable calls External.Damaged, and returns the ValueError.
 func (s *Store) reportUnreadable(key []byte, rev Revision, err error) error {
 	valueErr := &ValueError{Key: bytes.Clone(key), Revision: rev, Err: err}
 	if s.external.Damaged != nil {

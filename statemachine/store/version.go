@@ -51,9 +51,9 @@ func keyBounds(kv []byte) (from, to int) {
 	return 1 + size, 1 + size + int(n)
 }
 
-// Made returns the version's mod revision, and whether it is a tombstone, which has no create
+// ModRevision returns the version's mod revision, and whether it is a tombstone, which has no create
 // revision.
-func (v *Version) Made() (main int64, tombstone bool) {
+func (v *Version) ModRevision() (main int64, tombstone bool) {
 	b := v.KV()
 	_, i := keyBounds(b)
 	if tombstone = b[i] != createTag; !tombstone {
@@ -72,7 +72,7 @@ func (v *Version) Made() (main int64, tombstone bool) {
 
 // Main returns the version's mod revision.
 func (v *Version) Main() int64 {
-	main, _ := v.Made()
+	main, _ := v.ModRevision()
 	return main
 }
 
@@ -123,9 +123,9 @@ func (v *Version) ValueSize() int {
 	return size
 }
 
-// LongFrom returns the minimum size in bytes of a large value: one that may be only in a file
+// LargeValueSize returns the minimum size in bytes of a large value: one that may be only in a file
 // although it is its key's newest. 0 means that no value is large.
-func (s *Store) LongFrom() int {
+func (s *Store) LargeValueSize() int {
 	ext := &s.external
 	return min(ext.From, cmp.Or(ext.SmallFrom, ext.From))
 }

@@ -6,23 +6,23 @@ import (
 	"math"
 	"slices"
 
-	"github.com/detcd/detcd/mark"
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // This file moves external values from memory to the value files, and between files. The writer
 // selects the values, a lane does the I/O, and the writer records the result. Reads and writes
 // continue meanwhile.
 
-// KeepOutside configures external values. Existing values stay where they are.
-func (s *Store) KeepOutside(config Outside) { s.external.Outside = config }
+// SetExternal configures external values. Existing values stay where they are.
+func (s *Store) SetExternal(config External) { s.external.External = config }
 
-// Filed reports whether values may be written to files.
-func (s *Store) Filed() bool { return s.external.canUseFiles() }
+// FilesAllowed reports whether values may be written to files.
+func (s *Store) FilesAllowed() bool { return s.external.canUseFiles() }
 
 // AllowFiles sets whether the cluster's format version allows value files.
 func (s *Store) AllowFiles(allowed bool) { s.external.filesAllowed = allowed }
 
-func (ext *externalValues) canUseFiles() bool { return ext.filesAllowed || ext.Filed }
+func (ext *externalValues) canUseFiles() bool { return ext.filesAllowed || ext.FilesAllowed }
 
 // Unwritten is an external key-value that is not in a file yet.
 type Unwritten struct {
@@ -31,8 +31,8 @@ type Unwritten struct {
 	location *valueLocation
 }
 
-// ValuesOutside returns the bytes of all external key-values, in memory or in files.
-func (s *Store) ValuesOutside() int64 { return s.external.bytes }
+// ExternalValues returns the bytes of all external key-values, in memory or in files.
+func (s *Store) ExternalValues() int64 { return s.external.bytes }
 
 // ValuesInMemory returns the bytes of the external key-values that are not in a file yet.
 func (s *Store) ValuesInMemory() int64 { return s.external.unwrittenBytes }
@@ -69,7 +69,7 @@ func (s *Store) collectUnwritten(keepBytes, maxBytes int64, lastSeq uint64) (fou
 var markWrittenObsolete = mark.Rare("a value is obsolete by the time it is written to a value file")
 
 // Written records the pieces that key-values were written to, and drops them from memory.
-func (s *Store) Written(values []Unwritten, pieces []Piece) {
+func (s *Store) Written(values []Unwritten, pieces []Extent) {
 	ext := &s.external
 	for i, u := range values {
 		if !ext.isAt(u.slot, u.location) {
@@ -78,7 +78,7 @@ func (s *Store) Written(values []Unwritten, pieces []Piece) {
 		}
 		newLoc := *u.location
 		newLoc.kv = nil
-		newLoc.piece = pieces[i]
+		newLoc.extent = pieces[i]
 		ext.replace(u.slot, u.location, &newLoc)
 	}
 	ext.unwritten = slices.DeleteFunc(ext.unwritten, func(id locationID) bool { return !ext.isCurrent(id) })
@@ -133,11 +133,11 @@ func (loc *valueLocation) read(files ValueFiles) ([]byte, error) {
 	if loc.kv != nil {
 		return loc.kv, nil
 	}
-	return files.ReadPiece(loc.piece, int(loc.size), func() ([]byte, error) { return nil, errValueMismatch })
+	return files.ReadExtent(loc.extent, int(loc.size), func() ([]byte, error) { return nil, errValueMismatch })
 }
 
-// Differ records that a key-value is now stored as a delta.
-func (s *Store) Differ(r Replaced, piece Piece) {
+// MarkDelta records that a key-value is now stored as a delta.
+func (s *Store) MarkDelta(r Replaced, piece Extent) {
 	ext := &s.external
 	if ext.lookup(r.older) == nil {
 		return
@@ -145,7 +145,7 @@ func (s *Store) Differ(r Replaced, piece Piece) {
 	// The newer version exists too, as compaction removes the older one first.
 	newLoc := *r.olderLoc
 	newLoc.kv = nil
-	newLoc.piece = piece
+	newLoc.extent = piece
 	newLoc.baseSlot = r.newer.slot
 	newLoc.baseMain = r.main
 	ext.replace(r.older.slot, r.olderLoc, &newLoc)
@@ -168,38 +168,38 @@ func (s *Store) Files() []uint32 { return slices.Sorted(maps.Keys(s.external.fil
 
 // Moving is a piece to move to another file.
 type Moving struct {
-	Piece
+	Extent
 	slot     uint32
 	location *valueLocation
 }
 
-// Pieces returns the live pieces of some files. It visits all external values. Any goroutine may
+// Extents returns the live pieces of some files. It visits all external values. Any goroutine may
 // call it.
-func (s *Store) Pieces(files ...uint32) (found []Moving) {
+func (s *Store) Extents(files ...uint32) (found []Moving) {
 	ext := &s.external
 	for slot := range uint32(ext.pages.len() * slotsPerPage) {
-		if loc := ext.slot(slot).loadInto(new(valueLocation)); loc != nil && slices.Contains(files, loc.piece.File) {
-			found = append(found, Moving{loc.piece, slot, new(*loc)})
+		if loc := ext.slot(slot).loadInto(new(valueLocation)); loc != nil && slices.Contains(files, loc.extent.File) {
+			found = append(found, Moving{loc.extent, slot, new(*loc)})
 		}
 	}
 	return found
 }
 
 // Moved records the new locations of pieces.
-func (s *Store) Moved(pieces []Moving, to []Piece) {
+func (s *Store) Moved(pieces []Moving, to []Extent) {
 	ext := &s.external
 	for i, p := range pieces {
 		if !ext.isAt(p.slot, p.location) {
 			continue // its location has changed, as by a compaction, a delta or a repair
 		}
 		newLoc := *p.location
-		newLoc.piece = to[i]
+		newLoc.extent = to[i]
 		ext.replace(p.slot, p.location, &newLoc)
 	}
 }
 
-// Unread reports to Outside.Damaged a piece that could not be read for a move.
-func (s *Store) Unread(p Moving, err error) {
+// ReportUnreadable reports to External.Damaged a piece that could not be read for a move.
+func (s *Store) ReportUnreadable(p Moving, err error) {
 	ext := &s.external
 	if ext.Damaged == nil || !ext.isAt(p.slot, p.location) {
 		return
@@ -209,14 +209,15 @@ func (s *Store) Unread(p Moving, err error) {
 	}
 }
 
-// WriteError wraps an error of Outside.Write or Outside.Fits: the input is intact, but could not be
-// stored.
+// WriteError wraps an error of External.Write or External.Fits: the input is intact, but could not
+// be stored.
 type WriteError struct{ error }
 
 // Unwrap returns the cause.
 func (e *WriteError) Unwrap() error { return e.error }
 
-// WriteOut frees memory by calling Outside.WriteAging and Outside.Write. Its error is a WriteError.
+// WriteOut frees memory by calling External.WriteAging and External.Write. Its error is a
+// WriteError.
 func (s *Store) WriteOut() error {
 	if err := s.writeOutAging(); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/sim/stage"
+	"github.com/detcd/detcd/sim/playground"
 )
 
 // client is one run of detcdctl.
@@ -95,7 +95,7 @@ func (c *client) findCommand(args []string) (name string, rest []string, err err
 
 var errFormat = fmt.Errorf("unsupported output format: use one of %v", show.Formats)
 
-func printAs(p *shell.Process, options show.Options, a show.Answer) error {
+func printAs(p *shell.Process, options show.Options, a show.Printable) error {
 	printer, known := show.New(p.Stdout, options)
 	if !known {
 		return errFormat
@@ -103,7 +103,7 @@ func printAs(p *shell.Process, options show.Options, a show.Answer) error {
 	return printer.Print(a)
 }
 
-func (c *client) print(a show.Answer) error { return printAs(c.Process, c.outputOptions, a) }
+func (c *client) print(a show.Printable) error { return printAs(c.Process, c.outputOptions, a) }
 
 func (c *client) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(c.Stdout, format, args...)
@@ -115,7 +115,7 @@ func (c *client) name() string { return c.Variable(ClientVariable) }
 // endpointList returns the client's endpoints.
 func (c *client) endpointList() []string {
 	if c.endpoints == "" {
-		return c.stage.Members()
+		return c.session.Members()
 	}
 	return strings.Split(c.endpoints, ",")
 }
@@ -143,17 +143,17 @@ func (c client) goBackground(fn func(*client)) (stop func()) {
 // dial calls try for each endpoint in turn, until one does not refuse. remaining is the time left,
 // or 0 for no timeout.
 func (c *client) dial(try func(member string, remaining time.Duration) error) error {
-	start := c.stage.Now()
+	start := c.session.Now()
 	for tried := 1; ; tried++ {
 		all, remaining := c.endpointList(), time.Duration(0)
 		if c.timeout != 0 {
-			if remaining = start + c.timeout - c.stage.Now(); remaining <= 0 {
-				return fmt.Errorf("%w: cannot connect to %s", stage.ErrTimeout, strings.Join(all, ", "))
+			if remaining = start + c.timeout - c.session.Now(); remaining <= 0 {
+				return fmt.Errorf("%w: cannot connect to %s", playground.ErrTimeout, strings.Join(all, ", "))
 			}
 		}
 		err := rpctypes.Error(try(c.resolveMember(all[c.preferredEndpoint[c.name()]%len(all)]), remaining))
-		refused := err == stage.ErrRefused || len(all) > 1 && err == errLearner
-		if refused || err == stage.ErrTimeout || err == stage.ErrLost {
+		refused := err == playground.ErrRefused || len(all) > 1 && err == errLearner
+		if refused || err == playground.ErrTimeout || err == playground.ErrLost {
 			c.preferredEndpoint[c.name()]++
 		}
 		if !refused {
@@ -177,8 +177,8 @@ func invoke[Resp proto.Message](c *client, r proto.Message) (response Resp, err 
 			}
 		}()
 		c.Wait(func(done func()) {
-			call := stage.Call{Client: c.name(), Member: member, Request: proto.Clone(r), Patience: remaining}
-			cancel, err = c.stage.Call(call, func(m proto.Message, callErr error) {
+			call := playground.Call{Client: c.name(), Member: member, Request: proto.Clone(r), Timeout: remaining}
+			cancel, err = c.session.Call(call, func(m proto.Message, callErr error) {
 				response, _ = m.(Resp)
 				err = callErr
 				done()
@@ -211,7 +211,7 @@ func unaryCommand[Req, Resp proto.Message](
 
 // printingCommand is a unaryCommand that only prints the response.
 func printingCommand[Req, Resp proto.Message](
-	c *client, parse func([]string) (Req, error), format func(Resp) show.Answer,
+	c *client, parse func([]string) (Req, error), format func(Resp) show.Printable,
 ) func([]string) error {
 	return unaryCommand(c, parse, func(_ Req, r Resp) error { return c.print(format(r)) })
 }

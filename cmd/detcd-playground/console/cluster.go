@@ -23,7 +23,7 @@ func memberAdd(c *client) func([]string) error {
 		if f.Wait || f.Promote {
 			return nil, errors.New("the playground does not support --wait or --promote: use boot and member promote")
 		}
-		if len(c.stage.Members()) >= maxMembers {
+		if len(c.session.Members()) >= maxMembers {
 			return nil, fmt.Errorf("the playground supports at most %d members: remove one first", maxMembers)
 		}
 		return f.Request(args)
@@ -31,7 +31,7 @@ func memberAdd(c *client) func([]string) error {
 		if err := c.print(show.MemberAdd(r)); err != nil || c.outputOptions.Format != "simple" {
 			return err
 		}
-		members := c.stage.Members()
+		members := c.session.Members()
 		return c.printf("Start it with: boot %s\n", members[len(members)-1])
 	})
 }
@@ -59,7 +59,7 @@ func moveLeader(c *client) func([]string) error {
 
 // perEndpoint returns the body of a command that calls each endpoint, and prints the successful
 // results.
-func perEndpoint[Row any](c *client, row func(endpointClient *client) (Row, error), format func([]Row) show.Answer) func([]string) error {
+func perEndpoint[Row any](c *client, row func(endpointClient *client) (Row, error), format func([]Row) show.Printable) func([]string) error {
 	cluster := c.flags.Bool("cluster", false, "use all members instead of --endpoints")
 	return func([]string) (errs error) {
 		if *cluster {
@@ -79,9 +79,9 @@ func perEndpoint[Row any](c *client, row func(endpointClient *client) (Row, erro
 
 func endpointHealth(c *client) func([]string) error {
 	return perEndpoint(c, func(ec *client) (show.Health, error) {
-		start := c.stage.Now()
+		start := c.session.Now()
 		_, err := invoke[*pb.RangeResponse](ec, &pb.RangeRequest{Key: []byte("health")})
-		return show.Health{Endpoint: ec.endpoints, Healthy: true, Took: (c.stage.Now() - start).String()}, err
+		return show.Health{Endpoint: ec.endpoints, Healthy: true, Took: (c.session.Now() - start).String()}, err
 	}, show.EndpointHealth)
 }
 

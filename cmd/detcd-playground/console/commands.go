@@ -37,7 +37,7 @@ var commands = map[string]command{
 }
 
 // simpleCommand returns a command without flags.
-func simpleCommand[Req, Resp proto.Message](parse func([]string) (Req, error), format func(Resp) show.Answer) command {
+func simpleCommand[Req, Resp proto.Message](parse func([]string) (Req, error), format func(Resp) show.Printable) command {
 	return func(c *client) func([]string) error { return printingCommand(c, parse, format) }
 }
 
@@ -45,7 +45,7 @@ func simpleCommand[Req, Resp proto.Message](parse func([]string) (Req, error), f
 func commandWithID[ID any, Req interface {
 	proto.Message
 	GetID() ID
-}, Resp proto.Message](parse func([]string) (Req, error), format func(ID, Resp) show.Answer) command {
+}, Resp proto.Message](parse func([]string) (Req, error), format func(ID, Resp) show.Printable) command {
 	return func(c *client) func([]string) error {
 		return unaryCommand(c, parse, func(req Req, r Resp) error { return c.print(format(req.GetID(), r)) })
 	}

@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
-	"github.com/detcd/detcd/sim/stage"
+	"github.com/detcd/detcd/sim/playground"
 )
 
 // ClientVariable names the client that makes a command's calls, and EndpointsVariable its
@@ -23,7 +23,7 @@ const ClientVariable, EndpointsVariable = "CLIENT", "ETCDCTL_ENDPOINTS"
 
 // console is the programs' shared state. Its maps are never ranged.
 type console struct {
-	stage *stage.Stage
+	session *playground.Session
 	// aliases maps the addresses and directories passed to detcd to member names.
 	aliases map[string]string
 	// preferredEndpoint selects the endpoint that each client tries first.
@@ -31,8 +31,8 @@ type console struct {
 }
 
 // Install adds the programs to a system. detcdctl's commands also work without its name.
-func Install(system *shell.System, stage *stage.Stage) {
-	c := &console{stage: stage, aliases: map[string]string{}, preferredEndpoint: map[string]int{}}
+func Install(system *shell.System, session *playground.Session) {
+	c := &console{session: session, aliases: map[string]string{}, preferredEndpoint: map[string]int{}}
 	maps.Copy(system.Commands, map[string]shell.Command{
 		"detcdctl": c.detcdctl, "etcdctl": c.detcdctl, "detcdutl": c.detcdutl, "etcdutl": c.detcdutl,
 		"detcd": c.detcd, "rm": c.remove, "fault": c.fault, "mend": c.mend, "boot": c.boot, "help": help,
@@ -68,7 +68,7 @@ Shell:
 
 func help(p *shell.Process, _ []string) error {
 	names := slices.Sorted(maps.Keys(commands))
-	_, err := fmt.Fprintf(p.Stdout, helpText, wrapList(names, 3), wrapList(stage.HandFaults(), 5))
+	_, err := fmt.Fprintf(p.Stdout, helpText, wrapList(names, 3), wrapList(playground.ManualFaults(), 5))
 	return err
 }
 
@@ -84,20 +84,20 @@ func wrapList(names []string, perLine int) string {
 func (c *console) fault(_ *shell.Process, args []string) error {
 	switch {
 	case len(args) == 3 && args[0] == "cut":
-		return c.stage.Cut(args[1], args[2])
+		return c.session.Cut(args[1], args[2])
 	case len(args) == 2 && args[0] != "cut":
-		return c.stage.Break(args[0], args[1])
+		return c.session.Inject(args[0], args[1])
 	}
-	return fmt.Errorf("usage: fault %s MEMBER, or fault cut FROM TO", strings.Join(stage.HandFaults(), "|"))
+	return fmt.Errorf("usage: fault %s MEMBER, or fault cut FROM TO", strings.Join(playground.ManualFaults(), "|"))
 }
 
 func (c *console) mend(_ *shell.Process, args []string) error {
-	return c.stage.Mend(strings.Join(args, " "))
+	return c.session.Heal(strings.Join(args, " "))
 }
 
 func (c *console) boot(_ *shell.Process, args []string) error {
 	if len(args) != 1 {
 		return errors.New("usage: boot MEMBER")
 	}
-	return c.stage.Start(args[0])
+	return c.session.Start(args[0])
 }

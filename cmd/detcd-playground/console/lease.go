@@ -13,7 +13,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/sim/stage"
+	"github.com/detcd/detcd/sim/playground"
 )
 
 func leaseListRequest([]string) (*pb.LeaseLeasesRequest, error) { return &pb.LeaseLeasesRequest{}, nil }
@@ -99,7 +99,7 @@ func (c *client) hold(name string, ttl int64, command []string, acquireRequest f
 			expired = c.renewLater(id, lease.GetTTL()).GetTTL() <= 0
 		}
 	})()
-	for err = stage.ErrLost; err == stage.ErrLost; {
+	for err = playground.ErrLost; err == playground.ErrLost; {
 		_, err = invoke[proto.Message](c.withoutTimeout(), acquireRequest(id))
 	}
 	if err != nil {

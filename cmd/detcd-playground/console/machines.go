@@ -12,7 +12,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/offline"
 )
 
@@ -36,7 +36,7 @@ func (m *machineFlags) register(flags *pflag.FlagSet) {
 // resolveMachine returns the member with that name, or at the name's position in --initial-cluster.
 // It registers the aliases.
 func (c *console) resolveMachine(m *machineFlags) (string, error) {
-	members := c.stage.Members()
+	members := c.session.Members()
 	i := slices.Index(members, m.name)
 	if listed := strings.Split(m.cluster, ","); i < 0 && len(listed) == len(members) {
 		i = slices.IndexFunc(listed, func(entry string) bool { return strings.HasPrefix(entry, m.name+"=") })
@@ -74,12 +74,12 @@ func (c *console) detcd(p *shell.Process, args []string) error {
 	}
 	member, err := c.resolveMachine(&m)
 	if err == nil {
-		err = c.stage.Start(member)
+		err = c.session.Start(member)
 	}
 	if err != nil {
 		return err
 	}
-	defer func() { _ = c.stage.Break("kill", member) }() // it fails if the member is already down
+	defer func() { _ = c.session.Inject("kill", member) }() // it fails if the member is already down
 	p.Wait(func(func()) {})
 	return nil
 }
@@ -93,7 +93,7 @@ func (c *console) remove(p *shell.Process, names []string) (err error) {
 		case readErr == nil:
 			delete(p.Files, name)
 		case member != name:
-			err = errors.Join(err, c.stage.Break("wipe", member))
+			err = errors.Join(err, c.session.Inject("wipe", member))
 		default:
 			err = errors.Join(err, readErr)
 		}
@@ -125,10 +125,10 @@ func (c *console) detcdutl(p *shell.Process, args []string) error {
 			return err
 		}
 		p.Sleep(restoreDuration)
-		return c.stage.Restore(member, file)
+		return c.session.Restore(member, file)
 	}
 	backupFile := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: flags.Arg(2)}
-	return backupFile.Read(func(f *backup.File) error {
+	return backupFile.Read(func(f *etcddb.File) error {
 		status, err := f.Status()
 		if err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/sim/stage"
+	"github.com/detcd/detcd/sim/playground"
 )
 
 func watch(c *client) func([]string) error {
@@ -69,7 +69,7 @@ type resumableWatch struct {
 	options *request.Watch
 	// resumeRequest requests the events that were not yet delivered.
 	resumeRequest *pb.WatchCreateRequest
-	stream        *stage.Watch
+	stream        *playground.Watch
 }
 
 // run prints events until the watch fails.
@@ -86,7 +86,7 @@ func (w *resumableWatch) runStream(c *client) error {
 	var responses []*pb.WatchResponse
 	wake := func() {}
 	err := c.withoutTimeout().dial(func(member string, _ time.Duration) (err error) {
-		w.stream, err = c.stage.Watch(c.name(), member, proto.CloneOf(w.resumeRequest), func(r *pb.WatchResponse) {
+		w.stream, err = c.session.Watch(c.name(), member, proto.CloneOf(w.resumeRequest), func(r *pb.WatchResponse) {
 			responses = append(responses, r)
 			wake()
 		})

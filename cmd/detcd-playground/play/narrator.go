@@ -12,8 +12,8 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-playground/console"
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
-	"github.com/detcd/detcd/sim/film"
-	"github.com/detcd/detcd/sim/stage"
+	"github.com/detcd/detcd/sim/playground"
+	"github.com/detcd/detcd/sim/playground/recording"
 )
 
 // narrator runs a scene on the terminal "story". It shows a caption only after checking its
@@ -26,7 +26,7 @@ import (
 //	leader, follower [N]  wait for a leader, and print it, or another member
 //	now                   prints the time in milliseconds
 type narrator struct {
-	stage    *stage.Stage
+	session  *playground.Session
 	terminal *shell.Terminal
 	echo     io.Writer
 	// hasPrecondition is set if given has succeeded since the last caption.
@@ -43,7 +43,7 @@ const sceneVariable = "STORY"
 
 func (r *Run) narrate(scene *Scene) {
 	screen := r.screen("story")
-	n := &narrator{stage: r.stage, echo: screen.Echo}
+	n := &narrator{session: r.session, echo: screen.Echo}
 	screen.Echo = io.Discard
 	n.terminal = r.system.Open(screen, map[string]string{console.ClientVariable: "operator", sceneVariable: scene.Name})
 	commands := r.system.Commands
@@ -80,7 +80,7 @@ func (n *narrator) interrupt(reason string) {
 func (n *narrator) record(class, text string) {
 	n.ended = n.ended || class == "end"
 	n.hasPrecondition = false
-	n.stage.Record(film.Event{Kind: film.Say, Class: class, Text: text})
+	n.session.Record(recording.Event{Kind: recording.Say, Class: class, Text: text})
 }
 
 // abandon ends the scene from its own script, and prints the reason.
@@ -131,10 +131,10 @@ func (n *narrator) as(p *shell.Process, args []string) error {
 }
 
 func (n *narrator) awaitLeader(p *shell.Process) string {
-	for n.stage.Leader() == "" {
+	for n.session.Leader() == "" {
 		p.Sleep(10 * time.Millisecond)
 	}
-	return n.stage.Leader()
+	return n.session.Leader()
 }
 
 func (n *narrator) leader(p *shell.Process, _ []string) error {
@@ -144,7 +144,7 @@ func (n *narrator) leader(p *shell.Process, _ []string) error {
 
 func (n *narrator) follower(p *shell.Process, args []string) error {
 	leader := n.awaitLeader(p)
-	others := slices.DeleteFunc(n.stage.Members(), func(m string) bool { return m == leader })
+	others := slices.DeleteFunc(n.session.Members(), func(m string) bool { return m == leader })
 	nth, err := strconv.Atoi(append(args, "1")[0])
 	if err != nil || nth < 1 || nth > len(others) {
 		return fmt.Errorf("usage: follower [N]; there are %d", len(others))
@@ -154,6 +154,6 @@ func (n *narrator) follower(p *shell.Process, args []string) error {
 }
 
 func (n *narrator) now(p *shell.Process, _ []string) error {
-	_, err := fmt.Fprintln(p.Stdout, n.stage.Now().Milliseconds())
+	_, err := fmt.Fprintln(p.Stdout, n.session.Now().Milliseconds())
 	return err
 }

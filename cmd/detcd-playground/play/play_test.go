@@ -11,12 +11,12 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/sim"
-	"github.com/detcd/detcd/sim/film"
 	"github.com/detcd/detcd/sim/plan"
-	"github.com/detcd/detcd/sim/prng"
-	"github.com/detcd/detcd/sim/stage"
+	"github.com/detcd/detcd/sim/playground"
+	"github.com/detcd/detcd/sim/playground/recording"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 func must[T any](v T, err error) T {
@@ -33,11 +33,11 @@ var endings = map[string]string{
 }
 
 // wholeScene is what a run says up to the end of its scene.
-func wholeScene(address string) (text string, broken *film.Broken) {
+func wholeScene(address string) (text string, broken *recording.Violation) {
 	a := must(ReadAddress(address))
 	a.Moment = must(End(a))
-	reel := must(Film(a, 0))
-	return film.Transcript(reel), reel.Verdict.Broken
+	chunk := must(Record(a, 0))
+	return recording.Transcript(chunk), chunk.Verdict.Violation
 }
 
 func TestScenes_EndWell(t *testing.T) {
@@ -60,7 +60,7 @@ func TestScenes_FreeOnesFitEveryCluster(t *testing.T) {
 		for _, scene := range []string{"free", "empty"} {
 			const address = "scene=%s&plan=set+Seed+%d%%0Aset+Members+%d&t=8"
 			a := must(ReadAddress(fmt.Sprintf(address, scene, seed, 1+2*(seed%4))))
-			text := film.Transcript(must(Film(a, 0)))
+			text := recording.Transcript(must(Record(a, 0)))
 			if !strings.Contains(text, "## ") || strings.Contains(text, offScriptCaption) {
 				t.Errorf("%s, seed %d:\n%s", scene, seed, text)
 			}
@@ -96,9 +96,9 @@ func TestNarrator_SaysOnlyWhatItHasChecked(t *testing.T) {
 	} {
 		scene := readScene("test", script+"; end So.; echo after\n")
 		a := Address{Scene: scene, Plan: &plan.Plan{}, Moment: 4 * time.Second}
-		text := film.Transcript(must(Film(a, 0)))
-		astray := strings.HasSuffix(text, offScriptCaption+"\n")
-		if strings.Contains(text, "## So.\nafter") != said || astray == said {
+		text := recording.Transcript(must(Record(a, 0)))
+		filesMissing := strings.HasSuffix(text, offScriptCaption+"\n")
+		if strings.Contains(text, "## So.\nafter") != said || filesMissing == said {
 			t.Errorf("%s: want it said: %v\n%s", script, said, text)
 		}
 	}
@@ -121,13 +121,13 @@ func newSession(t *testing.T, address string) *session {
 func (s *session) enter(terminal, text string, within time.Duration) string {
 	for line := range strings.Lines(text) {
 		must(0, s.Add(&plan.Plan{Events: []plan.Event{
-			{At: s.stage.Now(), What: plan.TypeEvent, Terminal: terminal, Typed: strings.TrimSuffix(line, "\n")},
+			{At: s.session.Now(), What: plan.TypeEvent, Terminal: terminal, Typed: strings.TrimSuffix(line, "\n")},
 		}}))
 	}
-	s.Advance(s.stage.Now() + within)
-	reel := s.Reel(s.seen)
-	s.seen += len(reel.Events)
-	return film.Transcript(reel)
+	s.Advance(s.session.Now() + within)
+	chunk := s.Chunk(s.seen)
+	s.seen += len(chunk.Events)
+	return recording.Transcript(chunk)
 }
 
 // TestScripts runs the files in testdata, each on an empty cluster. A command is the name of a
@@ -172,7 +172,7 @@ func monkey(seed uint64, members int) (p plan.Plan) {
 	chance, at := prng.New(seed, "monkey"), time.Duration(0)
 	member := func() string { return fmt.Sprint("m", chance.Intn(members)) }
 	for range 25 {
-		fault := stage.HandFaults()[chance.Intn(len(stage.HandFaults()))]
+		fault := playground.ManualFaults()[chance.Intn(len(playground.ManualFaults()))]
 		lines := []string{
 			"fault " + fault + " " + member(), "fault " + fault + " " + member(), "fault cut " + member() + " " + member(),
 			"mend " + member(), "boot " + member(), "mend", "put --endpoints=" + member() + " a b &", "lock a sleep 1 &",
@@ -190,8 +190,8 @@ func monkey(seed uint64, members int) (p plan.Plan) {
 	return p
 }
 
-// Whatever is done by hand, no promise breaks and one command mends it. And the page, which adds
-// line after line and looks all the time, gets the film of who has the whole address.
+// Whatever is done by hand, no invariant is violated and one command heals it. And the page, which
+// adds line after line and looks all the time, gets the recording of who has the whole address.
 func TestRun_BearsWhatIsDoneByHand(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for seed := range *monkeys {
@@ -201,14 +201,14 @@ func TestRun_BearsWhatIsDoneByHand(t *testing.T) {
 		a.Plan.Events = monkey(seed, members).Events
 		for _, e := range a.Plan.Events {
 			live.Advance(e.At)
-			live.Reel(0)
+			live.Chunk(0)
 			must(0, live.Add(must(sim.ReadPlan(strings.NewReader(e.String())))))
 			a.Moment = e.At + 16*time.Second
 		}
 		live.Advance(a.Moment)
-		got, whole := live.Reel(0), must(Film(a, 0))
+		got, whole := live.Chunk(0), must(Record(a, 0))
 		live.Close()
-		if text := film.Transcript(whole); whole.Verdict.Broken != nil || !strings.Contains(text, "all is 2") {
+		if text := recording.Transcript(whole); whole.Verdict.Violation != nil || !strings.Contains(text, "all is 2") {
 			t.Errorf("%s\n%s", a.Plan, text[max(0, len(text)-1500):])
 		}
 		if got.Fingerprint != whole.Fingerprint || !reflect.DeepEqual(got.Events, whole.Events) {
@@ -234,7 +234,7 @@ func TestAddress_SaysWhatIsWrong(t *testing.T) {
 	} {
 		a, err := ReadAddress(address)
 		if err == nil {
-			_, err = Film(a, 0)
+			_, err = Record(a, 0)
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", address, err, want)

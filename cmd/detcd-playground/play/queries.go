@@ -9,16 +9,16 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/shell"
-	"github.com/detcd/detcd/sim/film"
+	"github.com/detcd/detcd/sim/playground/recording"
 )
 
 // A scene queries the run with these commands:
 //
-//	await PATTERN               waits for a matching event, and prints its actor (film.Event.Who)
+//	await PATTERN               waits for a matching event, and prints its actor (recording.Event.Who)
 //	saw [--ever] PATTERN...     succeeds if matching events occurred in this order
 //	never [--ever] PATTERN      succeeds if no event matched
 //	count [--ever] PATTERN      prints the number of matches
-//	of NAME FIELD               prints a field of a film.Member, or of a client's film.Lease
+//	of NAME FIELD               prints a field of a recording.Member, or of a client's recording.Lease
 //	broken                      prints the violated invariant, if any
 //
 // They search the events since the last caption, or all with --ever. A pattern is a regular
@@ -27,7 +27,7 @@ import (
 // eventLine returns "KIND CLASS WHO TO: TEXT", without the empty fields:
 //
 //	message vote m1 m2: vote request, last entry 9 of term 2 (term 3)
-func eventLine(e *film.Event) string {
+func eventLine(e *recording.Event) string {
 	fields := []string{string(e.Kind), e.Class, e.Who, e.To}
 	fields = slices.DeleteFunc(fields, func(f string) bool { return f == "" })
 	return strings.Join(fields, " ") + ": " + e.Text
@@ -47,7 +47,7 @@ func (n *narrator) await(p *shell.Process, args []string) error {
 	}
 	var actor string
 	p.Wait(func(done func()) {
-		n.stage.Await(func(e *film.Event) bool {
+		n.session.Await(func(e *recording.Event) bool {
 			actor = e.Who
 			return pattern.MatchString(eventLine(e))
 		}, done)
@@ -58,7 +58,7 @@ func (n *narrator) await(p *shell.Process, args []string) error {
 
 // occurrences counts how often the sequence of patterns has matched.
 func (n *narrator) occurrences(args []string) (int, error) {
-	events := n.stage.Reel(0).Events
+	events := n.session.Chunk(0).Events
 	if len(args) > 0 && args[0] == "--ever" {
 		args = args[1:]
 	} else {
@@ -84,9 +84,9 @@ func (n *narrator) occurrences(args []string) (int, error) {
 	return matched / len(patterns), nil
 }
 
-func sinceLastCaption(events []film.Event) []film.Event {
+func sinceLastCaption(events []recording.Event) []recording.Event {
 	for i := range slices.Backward(events) {
-		if events[i].Kind == film.Say {
+		if events[i].Kind == recording.Say {
 			return events[i+1:]
 		}
 	}
@@ -116,7 +116,7 @@ func (n *narrator) of(p *shell.Process, args []string) error {
 	if len(args) != 2 {
 		return errors.New("usage: of NAME FIELD")
 	}
-	state := lastState(n.stage.Reel(0).Events, args[0])
+	state := lastState(n.session.Chunk(0).Events, args[0])
 	if state == nil {
 		return fmt.Errorf("%s is neither a member nor a lease owner", args[0])
 	}
@@ -129,13 +129,13 @@ func (n *narrator) of(p *shell.Process, args []string) error {
 }
 
 // lastState returns the named member, or else the named client's current lease.
-func lastState(events []film.Event, name string) any {
+func lastState(events []recording.Event, name string) any {
 	leasesSeen := false
 	for _, e := range slices.Backward(events) {
 		switch {
-		case e.Kind == film.State && e.Who == name:
+		case e.Kind == recording.State && e.Who == name:
 			return *e.Member
-		case e.Kind == film.Leases && !leasesSeen:
+		case e.Kind == recording.Leases && !leasesSeen:
 			leasesSeen = true
 			for _, l := range e.Leases {
 				if l.Owner == name {
@@ -148,10 +148,10 @@ func lastState(events []film.Event, name string) any {
 }
 
 func (n *narrator) broken(p *shell.Process, _ []string) error {
-	broken := n.stage.Reel(0).Verdict.Broken
+	broken := n.session.Chunk(0).Verdict.Violation
 	if broken == nil {
 		return nil
 	}
-	_, err := fmt.Fprintln(p.Stdout, broken.Promise)
+	_, err := fmt.Fprintln(p.Stdout, broken.Invariant)
 	return err
 }

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 

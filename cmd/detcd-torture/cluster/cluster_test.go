@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // TestMain makes this binary a fake server when it is started as a member.
@@ -198,18 +198,18 @@ func expectSilence(t *testing.T, conn net.Conn) {
 	}
 }
 
-func TestNetwork_HoldsBytesBackUntilTheTroubleEnds(t *testing.T) {
+func TestNetwork_HoldsBytesBackUntilTheFaultHeals(t *testing.T) {
 	c, _ := newFakes(t, "say", "")
 	near, far := connectTo(t, c.Members[0])
-	c.Network.Set(Trouble{Cut: func(_, to *Member) bool { return to == c.Members[0] }})
+	c.Network.Set(NetworkFault{Cut: func(_, to *Member) bool { return to == c.Members[0] }})
 	send(near, "held ")
 	send(far, "the other direction")
 	expect(t, near, "the other direction")
 	expectSilence(t, far)
-	c.Network.Set(Trouble{Delay: time.Hour})
+	c.Network.Set(NetworkFault{Delay: time.Hour})
 	send(near, "back")
 	expectSilence(t, far)
-	c.Network.Set(Trouble{})
+	c.Network.Set(NetworkFault{})
 	expect(t, far, "held back")
 }
 
@@ -218,7 +218,7 @@ func TestNetwork_ResetClosesConnections(t *testing.T) {
 	near, far := connectTo(t, c.Members[0])
 	send(near, "first")
 	expect(t, far, "first") // so the proxy has taken up the connection
-	c.Network.Set(Trouble{Cut: func(_, _ *Member) bool { return true }})
+	c.Network.Set(NetworkFault{Cut: func(_, _ *Member) bool { return true }})
 	send(near, "lost")
 	c.Network.Reset()
 	for _, conn := range []net.Conn{near, far} {
@@ -227,7 +227,7 @@ func TestNetwork_ResetClosesConnections(t *testing.T) {
 			t.Fatalf("after a reset there is %q: %v", got, err)
 		}
 	}
-	c.Network.Set(Trouble{})
+	c.Network.Set(NetworkFault{})
 	near, far = connectTo(t, c.Members[0])
 	send(near, "anew")
 	expect(t, far, "anew")

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 // Member is a server in the cluster. A replacement keeps its name and addresses.
@@ -61,7 +61,7 @@ func (m *Member) flags() []string {
 	if m.Program.Detcd {
 		flags = append(flags, c.config.OwnFlags...)
 	}
-	if m.Program.Ships {
+	if m.Program.SupportsBackup {
 		flags = append(flags, c.BackupFlags...)
 	}
 	if cert, key := c.certificate.CertFile, c.certificate.KeyFile; c.config.TLS {
@@ -80,7 +80,7 @@ func (m *Member) running() *processtest.Process {
 }
 
 // Runs reports whether the member's process is running.
-func (m *Member) Runs() bool { return m.process.Runs() }
+func (m *Member) Runs() bool { return m.process.IsRunning() }
 
 // Start starts the member, unless it is running.
 func (m *Member) Start() error {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 // Network is a TCP proxy in front of each member's peer port.
@@ -14,8 +14,8 @@ type Network struct {
 	proxies []*processtest.Proxy // in the order of members
 }
 
-// Trouble is a network fault: a partition or a delay. The zero value is a healthy network.
-type Trouble struct {
+// NetworkFault is a network fault: a partition or a delay. The zero value is a healthy network.
+type NetworkFault struct {
 	// Cut reports whether traffic from one member to another is blocked. An unidentified member is
 	// nil.
 	Cut   func(from, to *Member) bool
@@ -36,7 +36,7 @@ func newNetwork(members []*Member) (*Network, error) {
 }
 
 // Set replaces the fault. Blocked data is then delivered, as TCP does after a partition.
-func (n *Network) Set(t Trouble) {
+func (n *Network) Set(t NetworkFault) {
 	for i, p := range n.proxies {
 		fault := processtest.Fault{Delay: t.Delay}
 		if t.Cut != nil {
@@ -47,7 +47,7 @@ func (n *Network) Set(t Trouble) {
 }
 
 // partition applies t.Cut to the connections that a member accepts.
-func (n *Network) partition(t Trouble, target *Member) func(net.Conn, bool) bool {
+func (n *Network) partition(t NetworkFault, target *Member) func(net.Conn, bool) bool {
 	var dialers sync.Map // by connection, as the lookup is slow
 	return func(client net.Conn, toTarget bool) bool {
 		dialer, known := dialers.Load(client)

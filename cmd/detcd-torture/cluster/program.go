@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 // Program is a server binary that takes etcd's flags.
@@ -19,8 +19,8 @@ type Program struct {
 	Path string
 	// Detcd is set if it has detcd's flags, calls and guarantees.
 	Detcd bool
-	// Ships is set if it supports continuous backup (--backup-to), unlike early builds of detcd.
-	Ships bool
+	// SupportsBackup is set if it supports continuous backup (--backup-to), unlike early builds of detcd.
+	SupportsBackup bool
 	// Race is set if it was built with the race detector, which multiplies its memory.
 	Race bool
 }
@@ -42,7 +42,7 @@ func Identify(path string) (Program, error) {
 	if p.Detcd {
 		// On an error, the output lacks the flag.
 		help, _ := exec.CommandContext(ctx, resolved, "--help").Output()
-		p.Ships = strings.Contains(string(help), "--backup-to")
+		p.SupportsBackup = strings.Contains(string(help), "--backup-to")
 	}
 	if info, err := buildinfo.ReadFile(resolved); err == nil { // a script has no build info
 		p.Race = slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
@@ -70,7 +70,7 @@ func (p Program) RunUtl(ctx context.Context, args ...string) error {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, utl, args...)
-	processtest.EndWithUs(cmd)
+	processtest.KillOnParentExit(cmd)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", cmd, err, output)
 	}

@@ -32,21 +32,21 @@ func (m *Member) Memory() (current, peak int64) {
 	return 0, 0
 }
 
-// Holdings is the resource usage of a process.
-type Holdings struct {
+// ResourceUsage is the resource usage of a process.
+type ResourceUsage struct {
 	Goroutines, Descriptors, HeapBytes int64
 }
 
-// Holdings forces a garbage collection, and returns the member's resource usage.
-func (m *Member) Holdings() (Holdings, error) {
+// ResourceUsage forces a garbage collection, and returns the member's resource usage.
+func (m *Member) ResourceUsage() (ResourceUsage, error) {
 	for range 2 { // pools are emptied by the second collection
 		if _, err := m.httpGet("/debug/pprof/heap?gc=1"); err != nil {
-			return Holdings{}, err
+			return ResourceUsage{}, err
 		}
 	}
 	families, err := m.metrics()
 	if err != nil {
-		return Holdings{}, err
+		return ResourceUsage{}, err
 	}
 	gauge := func(name string) (sum int64) {
 		for _, metric := range families[name].GetMetric() {
@@ -54,7 +54,7 @@ func (m *Member) Holdings() (Holdings, error) {
 		}
 		return sum
 	}
-	h := Holdings{gauge("go_goroutines"), gauge("process_open_fds"),
+	h := ResourceUsage{gauge("go_goroutines"), gauge("process_open_fds"),
 		gauge("go_memstats_heap_alloc_bytes")}
 	if h.Goroutines == 0 || h.HeapBytes == 0 {
 		return h, fmt.Errorf("the metrics of %s lack the goroutine count or the heap size", m.Name)
@@ -62,8 +62,8 @@ func (m *Member) Holdings() (Holdings, error) {
 	return h, nil
 }
 
-// Unshipped returns the backup lag: the age of the oldest entry that is not known to be uploaded.
-func (m *Member) Unshipped() (time.Duration, error) {
+// BackupLag returns the backup lag: the age of the oldest entry that is not known to be uploaded.
+func (m *Member) BackupLag() (time.Duration, error) {
 	const name = "detcd_backup_unshipped_age_seconds"
 	families, err := m.metrics()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -38,7 +38,7 @@ func startAdmin(p *Phase) {
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
 		defer c.disconnect() // the next step picks another protocol
 		var err error
-		if c.Calm && c.conn.Kind >= way.Gzip { // these protocols take minutes on a busy machine
+		if c.FaultFree && c.conn.Kind >= protocol.Gzip { // these protocols take minutes on a busy machine
 			address := c.conn.Address
 			c.disconnect()
 			c.conn, err = c.Dial(address)

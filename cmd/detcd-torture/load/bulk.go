@@ -35,7 +35,7 @@ func bulkKey(n int) []byte { return numberedKey("bulk/", n) }
 func (c *client) randomBulkRange() (key, end []byte) {
 	width := int(c.logUniform(1, 40))
 	switch {
-	case c.Calm:
+	case c.FaultFree:
 	case c.oneIn(20):
 		return bulkKey(0), bulkKey(c.BulkKeys)
 	case c.oneIn(10):
@@ -121,7 +121,7 @@ func (c *client) watchBulk(ctx context.Context) error {
 func startSteady(p *Phase) {
 	const clients, keys, size = 4, 20, 100_000
 	for range clients {
-		interval := clients * size * time.Second / time.Duration(p.SteadyBytes*max(1, p.Haste))
+		interval := clients * size * time.Second / time.Duration(p.SteadyBytes*max(1, p.RateFactor))
 		p.spawn(p.App, interval, func(ctx context.Context, c *client) error {
 			key := numberedKey("steady/", c.rand.IntN(keys))
 			_, err := c.kv().Put(ctx, &pb.PutRequest{Key: key, Value: newValue(c.rand, key, size)})
@@ -138,7 +138,7 @@ func startCompactor(p *Phase) {
 	var previous int64
 	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
 		// On a slow server, an informer's lists may take longer than the compaction interval.
-		if _, informerServed := p.served.Load(servedInformer); p.Calm && p.Kube && !informerServed {
+		if _, informerServed := p.served.Load(servedInformer); p.FaultFree && p.Kube && !informerServed {
 			return nil
 		}
 		current, err := Revision(ctx, c.conn)

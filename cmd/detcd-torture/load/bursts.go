@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // Fill writes these keys for bursts to read: a list of small values, and one larger value.
@@ -26,13 +26,13 @@ func startBursts(p *Phase) {
 		defer c.disconnect() // the next step picks another protocol
 		round++
 		calls, call := c.burst(round)
-		conns := []*way.Conn{c.conn}
-		if c.conn.Kind >= way.Gzip { // the client itself would need all CPUs
+		conns := []*protocol.Conn{c.conn}
+		if c.conn.Kind >= protocol.Gzip { // the client itself would need all CPUs
 			calls /= 20
 		} else if c.oneIn(3) {
-			target := way.Target{Address: c.conn.Address, TLS: c.TLS, Login: c.login}
+			target := protocol.Target{Address: c.conn.Address, TLS: c.TLS, Login: c.login}
 			for len(conns) < 40 {
-				conn, err := way.Dial(c.conn.Kind, target)
+				conn, err := protocol.Dial(c.conn.Kind, target)
 				if err != nil {
 					return err
 				}
@@ -62,11 +62,11 @@ func startBursts(p *Phase) {
 }
 
 // burstCall makes one numbered call of a burst.
-type burstCall func(ctx context.Context, conn *way.Conn, number int) error
+type burstCall func(ctx context.Context, conn *protocol.Conn, number int) error
 
 func (c *client) burst(round int) (calls int, _ burstCall) {
 	repeat := func(request proto.Message) burstCall {
-		return func(ctx context.Context, conn *way.Conn, _ int) error {
+		return func(ctx context.Context, conn *protocol.Conn, _ int) error {
 			return c.checkResponse(sendKV(ctx, conn, request))
 		}
 	}
@@ -81,7 +81,7 @@ func (c *client) burst(round int) (calls int, _ burstCall) {
 		list.Serializable = c.serializable()
 		return 600, repeat(list)
 	}
-	return 1000, func(ctx context.Context, conn *way.Conn, i int) error {
+	return 1000, func(ctx context.Context, conn *protocol.Conn, i int) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := watch(ctx, conn, &pb.WatchCreateRequest{Key: numberedKey(burstList, i)})

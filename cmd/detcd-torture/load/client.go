@@ -10,18 +10,18 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
-// Patience is the timeout of any operation while there are no faults. A healthy server never
+// OpTimeout is the timeout of any operation while there are no faults. A healthy server never
 // reaches it, even on a busy machine.
-const Patience = time.Minute
+const OpTimeout = time.Minute
 
 // stormStepTimeout is a step's timeout in a storm. It exceeds a member's own request timeout.
 const stormStepTimeout = 8 * time.Second
 
-// Manners selects the kinds of client misbehavior, which may occur at any moment of a step.
-type Manners struct {
+// Misbehavior selects the kinds of client misbehavior, which may occur at any moment of a step.
+type Misbehavior struct {
 	Cancel bool // by cancellation or a deadline
 	Stall  bool // stop reading
 	HangUp bool // disconnect abruptly
@@ -31,13 +31,13 @@ type Manners struct {
 type client struct {
 	*Phase
 	rand  *rand.Rand
-	login *way.Login
-	conn  *way.Conn // if nil, the next step dials
+	login *protocol.Login
+	conn  *protocol.Conn // if nil, the next step dials
 	// disrupted is set if the client misbehaves in the current step, whose error is then expected.
 	disrupted bool
 }
 
-func (p *Phase) newClient(login *way.Login) *client {
+func (p *Phase) newClient(login *protocol.Login) *client {
 	return &client{Phase: p, rand: rand.New(rand.NewPCG(p.seeds.Uint64(), 0)), login: login}
 }
 
@@ -45,13 +45,13 @@ func (p *Phase) newClient(login *way.Login) *client {
 type step func(ctx context.Context, c *client) error
 
 // spawn starts a client that pauses between steps, for interval on average.
-func (p *Phase) spawn(login *way.Login, interval time.Duration, do step) {
+func (p *Phase) spawn(login *protocol.Login, interval time.Duration, do step) {
 	c := p.newClient(login)
 	p.clients.Go(func() {
 		defer c.disconnect()
 		for p.stopCtx.Err() == nil {
 			pause := time.Duration(c.rand.Int64N(int64(2 * interval)))
-			if c.runStep(c.Manners, do) != nil {
+			if c.runStep(c.Misbehavior, do) != nil {
 				pause += 20 * time.Millisecond
 			}
 			sleep(p.stopCtx, pause)
@@ -60,10 +60,10 @@ func (p *Phase) spawn(login *way.Login, interval time.Duration, do step) {
 }
 
 // runStep runs one step, and records its result.
-func (c *client) runStep(m Manners, do step) error {
+func (c *client) runStep(m Misbehavior, do step) error {
 	timeout := stormStepTimeout
-	if c.Calm {
-		timeout = Patience
+	if c.FaultFree {
+		timeout = OpTimeout
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
@@ -84,9 +84,9 @@ func (c *client) recordResult(err error) {
 	switch {
 	case err == nil:
 		c.Tally.Answered.Add(1)
-	case errors.Is(err, way.ErrNoRoute), c.ctx.Err() != nil:
+	case errors.Is(err, protocol.ErrNoRoute), c.ctx.Err() != nil:
 	case c.disrupted:
-		c.Tally.GivenUp.Add(1)
+		c.Tally.Abandoned.Add(1)
 	default:
 		c.Tally.Failed.Add(1)
 		c.Errors.add(err)
@@ -96,7 +96,7 @@ func (c *client) recordResult(err error) {
 // misbehave chooses a random disruption for a step, and its time. Call cleanup after the step.
 func (c *client) misbehave(
 	ctx context.Context,
-	m Manners,
+	m Misbehavior,
 ) (_ context.Context, disconnect bool, cleanup func()) {
 	conn := c.conn
 	ctx, cancel := context.WithCancel(ctx)
@@ -130,8 +130,8 @@ func (c *client) misbehave(
 
 func (c *client) connect() (err error) {
 	if c.conn == nil {
-		target := way.Target{Address: pick(c, c.Addresses...), TLS: c.TLS, Login: c.login}
-		c.conn, err = way.Dial(pick(c, c.Ways...), target)
+		target := protocol.Target{Address: pick(c, c.Addresses...), TLS: c.TLS, Login: c.login}
+		c.conn, err = protocol.Dial(pick(c, c.Protocols...), target)
 	}
 	return err
 }
@@ -146,14 +146,14 @@ func (c *client) disconnect() {
 // retry repeats a step without misbehavior until it succeeds.
 func (c *client) retry(desc string, do func(context.Context) error) error {
 	return Eventually(c.ctx, desc, func(context.Context) error {
-		return c.runStep(Manners{}, func(ctx context.Context, _ *client) error { return do(ctx) })
+		return c.runStep(Misbehavior{}, func(ctx context.Context, _ *client) error { return do(ctx) })
 	})
 }
 
-// Eventually calls attempt until it returns nil, for up to twice Patience.
+// Eventually calls attempt until it returns nil, for up to twice OpTimeout.
 func Eventually(ctx context.Context, desc string, attempt func(context.Context) error) error {
-	for deadline := time.Now().Add(2 * Patience); ; sleep(ctx, 100*time.Millisecond) {
-		attemptCtx, cancel := context.WithTimeout(ctx, Patience)
+	for deadline := time.Now().Add(2 * OpTimeout); ; sleep(ctx, 100*time.Millisecond) {
+		attemptCtx, cancel := context.WithTimeout(ctx, OpTimeout)
 		err := attempt(attemptCtx)
 		cancel()
 		switch {
@@ -162,7 +162,7 @@ func Eventually(ctx context.Context, desc string, attempt func(context.Context) 
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case time.Now().After(deadline):
-			return fmt.Errorf("%s: timed out after %v: %w", desc, 2*Patience, err)
+			return fmt.Errorf("%s: timed out after %v: %w", desc, 2*OpTimeout, err)
 		}
 	}
 }

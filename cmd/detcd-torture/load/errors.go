@@ -15,8 +15,8 @@ import (
 type Tally struct {
 	// Answered counts the steps that succeeded, and Failed the other undisrupted ones.
 	Answered, Failed atomic.Int64
-	// GivenUp counts steps that failed after their own client disrupted them.
-	GivenUp atomic.Int64
+	// Abandoned counts steps that failed after their own client disrupted them.
+	Abandoned atomic.Int64
 }
 
 // Errors counts errors by their kind.

@@ -139,7 +139,7 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.log = append(j.log, linearizability.Applied{Index: uint64(revision), After: revision - 1,
+	j.log = append(j.log, linearizability.Applied{Index: uint64(revision), PrevRevision: revision - 1,
 		Request: &pb.InternalRaftRequest{Txn: abbreviateValues(proto.CloneOf(w.pending))}})
 	j.head.Store(max(j.head.Load(), revision))
 	w.pending = nil
@@ -189,12 +189,12 @@ func (j *journal) check(others linearizability.History) ([]linearizability.Appli
 	for _, o := range completed {
 		revision := revisionOf(o.Response)
 		for ; len(log) > 0 && int64(log[0].Index) <= revision; log = log[1:] {
-			state.SkipTo(log[0].After)
+			state.SkipTo(log[0].PrevRevision)
 			var err error
 			if writeResp, err = state.Apply(log[0].Request); err != nil ||
 				!writeResp.(*pb.TxnResponse).Succeeded || state.Revision() != int64(log[0].Index) {
 				return nil, fmt.Errorf("this write can't have created revision %d (%v): %s",
-					log[0].Index, err, linearizability.Text(log[0].Request))
+					log[0].Index, err, linearizability.FormatMessage(log[0].Request))
 			}
 		}
 		want := writeResp
@@ -203,12 +203,12 @@ func (j *journal) check(others linearizability.History) ([]linearizability.Appli
 			var err error
 			if want, err = state.Range(r); err != nil {
 				return nil, fmt.Errorf("%s succeeded at revision %d, but should have failed: %w",
-					linearizability.Text(r), revision, err)
+					linearizability.FormatMessage(r), revision, err)
 			}
 		}
 		if got, want := withoutHeaders(o.Response), withoutHeaders(want); !proto.Equal(got, want) {
-			v := linearizability.Broken("linearizability", nil, "the response at revision %d to %s "+
-				"is wrong", revision, linearizability.Text(o.Request))
+			v := linearizability.NewViolation("linearizability", nil, "the response at revision %d to %s "+
+				"is wrong", revision, linearizability.FormatMessage(o.Request))
 			v.Differences = linearizability.Differences(got, want)
 			return nil, v
 		}

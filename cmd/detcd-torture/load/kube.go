@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 const kubePrefix, kubeObjects, kubePageSize = "kube/", 200, 50
@@ -22,7 +22,7 @@ func startKube(p *Phase) {
 		var etcd *clientv3.Client
 		p.spawn(p.App, interval, func(ctx context.Context, c *client) (err error) {
 			if etcd == nil {
-				if etcd, err = way.NewClient(p.Addresses, p.TLS, p.App); err != nil {
+				if etcd, err = protocol.NewClient(p.Addresses, p.TLS, p.App); err != nil {
 					return err
 				}
 				context.AfterFunc(p.watchers.watchCtx, func() { etcd.Close() })

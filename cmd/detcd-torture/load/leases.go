@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// leaseTTL, in seconds, is short, so that all leases expire within a calm phase.
+// leaseTTL, in seconds, is short, so that all leases expire within a fault-free phase.
 const leaseTTL = 3
 
 func startLeases(p *Phase) {

@@ -20,30 +20,30 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
+	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/watches"
-	"github.com/detcd/detcd/mark/suite"
 )
 
-func newWorld(address string, ways ...way.Kind) *World {
-	return &World{Addresses: []string{address}, Detcd: true, Ways: ways, BulkKeys: 2,
+func newWorld(address string, ways ...protocol.Kind) *World {
+	return &World{Addresses: []string{address}, Detcd: true, Protocols: ways, BulkKeys: 2,
 		Tally: new(Tally)}
 }
 
 // runPhase lets clients work until there is enough to judge, so that a busy machine judges no less
 // than an idle one. As in a real run, the first failure ends it.
-func runPhase(t *testing.T, w *World, plan Plan, enough func() bool) (Judged, error) {
+func runPhase(t *testing.T, w *World, plan Plan, enough func() bool) (CheckCounts, error) {
 	ctx, fail := context.WithCancelCause(t.Context())
 	defer fail(nil)
-	defer time.AfterFunc(Patience, func() { fail(errors.New("the phase does not end")) }).Stop()
-	w.Fail, plan.Calm = fail, true
+	defer time.AfterFunc(OpTimeout, func() { fail(errors.New("the phase does not end")) }).Stop()
+	w.Fail, plan.FaultFree = fail, true
 	p := w.Begin(ctx, plan, 1)
 	for ctx.Err() == nil && !enough() {
 		sleep(ctx, 5*time.Millisecond)
 	}
 	p.Stop()
-	judged, err := p.Judge()
+	judged, err := p.Check()
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -65,18 +65,18 @@ func TestPhase_PassesAtASoundMember(t *testing.T) {
 	for name, world := range map[string]func(*testing.T) *World{
 		"by all ways": func(t *testing.T) *World {
 			return newWorld(startMember(t),
-				way.Etcd, way.Plain, way.Odd, way.Gzip, way.JSON, way.WebSocket)
+				protocol.Etcd, protocol.Plain, protocol.Odd, protocol.Gzip, protocol.JSON, protocol.WebSocket)
 		},
 		"through an honest proxy": func(t *testing.T) *World {
 			return newWorld(startLiar(t, func(proto.Message) bool { return false }).address,
-				way.Plain)
+				protocol.Plain)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := world(t)
-			conn := dial(t, way.Plain, w.Addresses[0])
-			err := errors.Join(w.Fill(t.Context(), conn), Polite(t.Context(), conn))
+			conn := dial(t, protocol.Plain, w.Addresses[0])
+			err := errors.Join(w.Fill(t.Context(), conn), SmokeTest(t.Context(), conn))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -167,7 +167,7 @@ func TestPhase_FailsByEachLie(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			l := startLiar(t, c.lie)
-			w := newWorld(l.address, way.Plain)
+			w := newWorld(l.address, protocol.Plain)
 			if c.plan.Admin { // one of its mistakes is a read of what is compacted
 				must(sendKV(t.Context(), l.member, &pb.PutRequest{Key: []byte("k")}))
 				if err := w.CompactAll(t.Context(), l.member); err != nil {
@@ -196,7 +196,7 @@ func TestPhase_StaleReadsHaveNoOrder(t *testing.T) {
 		r.Kvs[0] = first[key]
 		return now.ModRevision > first[key].ModRevision
 	}))
-	_, err := runPhase(t, newWorld(l.address, way.Plain), Plan{},
+	_, err := runPhase(t, newWorld(l.address, protocol.Plain), Plan{},
 		func() bool { return l.lies() >= 50 })
 	broken, ok := errors.AsType[*NotLinearizable](err)
 	if !ok {
@@ -215,7 +215,7 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 	put := &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}
 	request := &pb.InternalRaftRequest{Put: put}
 	log := []linearizability.Applied{ // revision 8 is of some other client
-		{Index: 7, After: 6, Request: request}, {Index: 9, After: 8, Request: request}}
+		{Index: 7, PrevRevision: 6, Request: request}, {Index: 9, PrevRevision: 8, Request: request}}
 	event := func(revision, version int64, value string) *mvccpb.Event {
 		return &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: put.Key, Value: []byte(value),
 			CreateRevision: 7, ModRevision: revision, Version: version}}
@@ -227,7 +227,7 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 			Request: &pb.WatchCreateRequest{Key: put.Key, WatchId: 1}}
 		tell := func(revision int64, m *pb.WatchResponse) {
 			m.WatchId, m.Header = 1, &pb.ResponseHeader{Revision: revision}
-			r.Told = append(r.Told, watches.Told{Stamp: uint64(revision), Response: m})
+			r.Responses = append(r.Responses, watches.Received{Stamp: uint64(revision), Response: m})
 		}
 		tell(6, &pb.WatchResponse{Created: true})
 		for _, e := range events {
@@ -274,7 +274,7 @@ func TestBackup_FailsWithAWrongHash(t *testing.T) {
 		r.Blob[0], flipped = r.Blob[0]^1, true
 		return true
 	}))
-	conn := dial(t, way.Plain, l.address)
+	conn := dial(t, protocol.Plain, l.address)
 	wantError(t, Backup(t.Context(), conn, io.Discard), "does not end with its hash")
 	if err := Backup(t.Context(), conn, io.Discard); err != nil {
 		t.Fatal("the second backup is whole, but:", err)
@@ -288,19 +288,19 @@ func TestPolite_FailsWithAWrongList(t *testing.T) {
 		"it has 39 of 40 keys":           func(r *pb.RangeResponse) { r.Kvs = r.Kvs[1:] },
 	} {
 		l := startLiar(t, aboutLists("polite/", change))
-		wantError(t, Polite(t.Context(), dial(t, way.Plain, l.address)), want)
+		wantError(t, SmokeTest(t.Context(), dial(t, protocol.Plain, l.address)), want)
 	}
 }
 
 // Kinds are compared with etcd's, so neither the way nor a number may make a new one.
-func TestKindOf_IsTheSameByEveryWay(t *testing.T) {
+func TestKindOf_IsTheSameForEveryProtocol(t *testing.T) {
 	t.Parallel()
 	address := startMember(t)
-	etcd := must(way.NewClient([]string{address}, nil, nil))
+	etcd := must(protocol.NewClient([]string{address}, nil, nil))
 	defer etcd.Close()
 	errs := map[string]error{}
 	_, errs["all layers of etcd's client"] = etcd.Put(t.Context(), "", "")
-	for kind := range way.WebSocket + 1 {
+	for kind := range protocol.WebSocket + 1 {
 		_, errs[kind.String()] = sendKV(t.Context(), dial(t, kind, address), &pb.PutRequest{})
 	}
 	for by, err := range errs {

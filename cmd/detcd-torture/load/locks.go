@@ -26,8 +26,8 @@ func withLease(do func(context.Context, *client, int64) error) step {
 		if err != nil {
 			return err
 		}
-		// A calm phase begins with the lock keys of disconnected clients. Waiting for those keys to
-		// expire may outlast this lease.
+		// A fault-free phase begins with the lock keys of disconnected clients. Waiting for those
+		// keys to expire may outlast this lease.
 		waitCtx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer time.AfterFunc(leaseTTL*time.Second/2, cancel).Stop()

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 	"github.com/detcd/detcd/embed"
 )
 
@@ -31,8 +31,8 @@ func startMember(t *testing.T) string {
 	return m.Endpoints()[0]
 }
 
-func dial(t *testing.T, kind way.Kind, address string) *way.Conn {
-	conn := must(way.Dial(kind, way.Target{Address: address}))
+func dial(t *testing.T, kind protocol.Kind, address string) *protocol.Conn {
+	conn := must(protocol.Dial(kind, protocol.Target{Address: address}))
 	t.Cleanup(conn.Close)
 	return conn
 }
@@ -51,7 +51,7 @@ func about[M proto.Message](change func(M) bool) lie {
 // liar is a proxy for all of gRPC. With a sound member behind it, it is a server with one bug.
 type liar struct {
 	address string
-	member  *way.Conn
+	member  *protocol.Conn
 
 	mu   sync.Mutex
 	lie  lie
@@ -61,7 +61,7 @@ type liar struct {
 func startLiar(t *testing.T, lie lie) *liar {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	l := &liar{address: listener.Addr().String(), lie: lie}
-	l.member = dial(t, way.Plain, startMember(t))
+	l.member = dial(t, protocol.Plain, startMember(t))
 	server := grpc.NewServer(grpc.UnknownServiceHandler(l.serve),
 		grpc.MaxRecvMsgSize(math.MaxInt32))
 	go server.Serve(listener)

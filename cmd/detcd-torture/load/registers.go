@@ -84,9 +84,9 @@ func (r *registers) check() (ordered, undecided int, _ error) {
 		}
 		return string(h[i].Request.(interface{ GetKey() []byte }).GetKey())
 	}
-	report, v := requests.CheckPorcupine(h, register, Patience)
+	report, v := requests.CheckPorcupine(h, register, OpTimeout)
 	if v != nil {
-		return 0, 0, &NotLinearizable{v, report.Picture}
+		return 0, 0, &NotLinearizable{v, report.Visualize}
 	}
-	return report.Judged, report.Undecided + report.LeftOut, nil
+	return report.Checked, report.Undecided + report.Skipped, nil
 }

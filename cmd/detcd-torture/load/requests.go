@@ -120,7 +120,7 @@ func (h *history) add(w *World, client int, call uint64, request, resp proto.Mes
 	o := linearizability.Operation{Client: client, Call: call, Incarnation: call,
 		Return: linearizability.Never}
 	if resp != nil {
-		o.Return, o.Outcome, o.Response = w.timestamp(), linearizability.Answered, abbreviateValues(resp)
+		o.Return, o.Outcome, o.Response = w.timestamp(), linearizability.Succeeded, abbreviateValues(resp)
 	}
 	o.Request = abbreviateValues(proto.Clone(request))
 	h.mu.Lock()

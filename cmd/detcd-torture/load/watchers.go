@@ -77,14 +77,14 @@ type watchStream struct {
 
 // run drives the stream until it ends. After the phase stops, an undisrupted stream stays open.
 func (s *watchStream) run(c *client) (err error) {
-	misbehavior := s.Manners
+	misbehavior := s.Misbehavior
 	if s.stopCtx.Err() != nil {
-		misbehavior = Manners{}
+		misbehavior = Misbehavior{}
 	}
 	ctx, _, cleanup := c.misbehave(s.watchCtx, misbehavior)
 	defer cleanup()
 	// Opening the stream must not hang on a paused member.
-	openTimer := time.AfterFunc(Patience, c.conn.Close)
+	openTimer := time.AfterFunc(OpTimeout, c.conn.Close)
 	s.stream, err = pb.NewWatchClient(c.conn).Watch(ctx)
 	openTimer.Stop()
 	if err != nil {
@@ -124,10 +124,10 @@ func (s *watchStream) create(c *client) {
 	stream := new(watches.Stream)
 	for i, previous := range s.records {
 		r := &watches.Record{Client: s.clientID, Stream: stream, Live: true,
-			Unsure: true} // the member may have installed a snapshot
+			MissedUnknown: true} // the member may have installed a snapshot
 		if previous != nil && !canceled(previous) && !c.oneIn(10) {
 			r.Resumes, r.Request = previous, proto.CloneOf(previous.Request)
-			r.Request.StartRevision = previous.Next()
+			r.Request.StartRevision = previous.NextRevision()
 		} else {
 			r.Request = s.randomWatch(c)
 		}
@@ -146,7 +146,7 @@ func (s *watchStream) create(c *client) {
 }
 
 func canceled(r *watches.Record) bool {
-	return len(r.Told) > 0 && r.Told[len(r.Told)-1].Response.Canceled
+	return len(r.Responses) > 0 && r.Responses[len(r.Responses)-1].Response.Canceled
 }
 
 func (s *watchStream) randomWatch(c *client) *pb.WatchCreateRequest {
@@ -193,7 +193,7 @@ func (s *watchStream) receive() error {
 		m, err := s.stream.Recv()
 		s.mu.Lock()
 		if err == nil {
-			s.record(watches.Told{Stamp: s.timestamp(), Response: abbreviateValues(m)})
+			s.record(watches.Received{Stamp: s.timestamp(), Response: abbreviateValues(m)})
 		}
 		for _, r := range s.records {
 			r.Live = r.Live && err == nil
@@ -205,7 +205,7 @@ func (s *watchStream) receive() error {
 	}
 }
 
-func (s *watchStream) record(received watches.Told) {
+func (s *watchStream) record(received watches.Received) {
 	m := received.Response
 	for i, r := range s.records {
 		matches := m.WatchId == r.Request.WatchId
@@ -213,13 +213,13 @@ func (s *watchStream) record(received watches.Told) {
 		case m.Created: // a rejected watch has no id
 			matches = i == s.created
 		case m.WatchId == -1:
-			matches = len(r.Told) > 0 && !canceled(r)
+			matches = len(r.Responses) > 0 && !canceled(r)
 		case matches:
-			matches = !r.Release(received)
+			matches = !r.RecordCancelResponse(received)
 		}
 		if matches {
-			r.Told = append(r.Told, received)
-			r.Unread = s.Detcd && strings.Contains(m.CancelReason, revisionTooLarge)
+			r.Responses = append(r.Responses, received)
+			r.ReadFailed = s.Detcd && strings.Contains(m.CancelReason, revisionTooLarge)
 		}
 	}
 	if m.Created {
@@ -232,14 +232,14 @@ func (s *watchStream) record(received watches.Told) {
 func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 	head := w.journal.head.Load()
 	// The revisions of other keys, and the times of all changes, are unknown.
-	log = append(slices.Clip(log), linearizability.Applied{After: math.MaxInt64})
+	log = append(slices.Clip(log), linearizability.Applied{PrevRevision: math.MaxInt64})
 	for _, revision := range w.compactions {
 		log = append(log, linearizability.Applied{
 			Request: &pb.InternalRaftRequest{
 				Compaction: &pb.CompactionRequest{Revision: revision},
 			}})
 	}
-	truth := linearizability.NewTruth(log, func(uint64) (m linearizability.Moment) { return m })
+	committed := linearizability.NewCommittedLog(log, func(uint64) (m linearizability.Timestamp) { return m })
 	lagErr := Eventually(w.ctx, "all watches catch up", func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -248,7 +248,7 @@ func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 		}
 		closed := func(r *watches.Record) bool { return !r.Live }
 		live := slices.DeleteFunc(slices.Clone(w.records), closed)
-		if v := watches.CheckCaughtUp(truth, live, head); v != nil {
+		if v := watches.CheckCaughtUp(committed, live, head); v != nil {
 			return v
 		}
 		return nil
@@ -258,11 +258,11 @@ func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 		if !w.Detcd {
 			excuseMissingPrevKV(r)
 		}
-		for _, received := range r.Told {
+		for _, received := range r.Responses {
 			events += len(received.Response.Events)
 		}
 	}
-	if v := watches.Check(truth, w.records); v != nil {
+	if v := watches.Check(committed, w.records); v != nil {
 		return events, v
 	}
 	return events, lagErr
@@ -273,15 +273,15 @@ func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
 func excuseMissingPrevKV(r *watches.Record) {
 	needsPrev := func(e *mvccpb.Event) bool { return e.Kv.Version != 1 }
 	hasPrev := func(e *mvccpb.Event) bool { return e.PrevKv != nil }
-	lacksPrev := func(received watches.Told) bool {
+	lacksPrev := func(received watches.Received) bool {
 		events := received.Response.Events
 		return slices.ContainsFunc(events, needsPrev) && !slices.ContainsFunc(events, hasPrev)
 	}
-	if !r.Request.PrevKv || !slices.ContainsFunc(r.Told, lacksPrev) {
+	if !r.Request.PrevKv || !slices.ContainsFunc(r.Responses, lacksPrev) {
 		return
 	}
 	r.Request.PrevKv = false
-	for _, received := range r.Told {
+	for _, received := range r.Responses {
 		for _, e := range received.Response.Events {
 			e.PrevKv = nil
 		}

@@ -24,7 +24,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/cmd/detcd-torture/way"
+	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 )
 
 // World is the clients' configuration and shared state for one cluster.
@@ -33,13 +33,13 @@ type World struct {
 	TLS       *tls.Config
 	// Root has all permissions, and App may read and write all keys. Both are nil without
 	// authentication.
-	Root, App *way.Login
+	Root, App *protocol.Login
 	// Detcd is set if the members run detcd, and so support its own calls. Otherwise a known
 	// prev_kv bug of etcd is tolerated.
 	Detcd bool
-	// Ways are the client protocols. Stale makes some reads serializable.
-	Ways  []way.Kind
-	Stale bool
+	// Protocols are the client protocols. Stale makes some reads serializable.
+	Protocols []protocol.Kind
+	Stale     bool
 	// BulkKeys is how many keys bulk/ has, each with BulkValueBytes on average.
 	BulkKeys int
 	// SteadyBytes is the write rate of the steady updates, per second.
@@ -68,13 +68,13 @@ func (w *World) timestamp() uint64 {
 }
 
 // Dial connects to a member as root.
-func (w *World) Dial(address string) (*way.Conn, error) {
-	return way.Dial(way.Plain, way.Target{Address: address, TLS: w.TLS, Login: w.Root})
+func (w *World) Dial(address string) (*protocol.Conn, error) {
+	return protocol.Dial(protocol.Plain, protocol.Target{Address: address, TLS: w.TLS, Login: w.Root})
 }
 
 // Compact records and sends a compaction. All compactions must use it, so that canceled watches can
 // be checked.
-func (w *World) Compact(ctx context.Context, conn *way.Conn, r *pb.CompactionRequest) error {
+func (w *World) Compact(ctx context.Context, conn *protocol.Conn, r *pb.CompactionRequest) error {
 	if n := len(w.compactions); n > 0 && r.Revision < w.compactions[n-1] {
 		return nil
 	}
@@ -85,12 +85,12 @@ func (w *World) Compact(ctx context.Context, conn *way.Conn, r *pb.CompactionReq
 
 // Plan selects the clients of a phase. Registers and the journal always run.
 type Plan struct {
-	// Calm is set if there are no faults. Clients then use long timeouts, and avoid unusually large
+	// FaultFree is set if there are no faults. Clients then use long timeouts, and avoid unusually large
 	// responses.
-	Calm    bool
-	Manners Manners
-	// Haste multiplies the rate of the steady updates; 0 means 1.
-	Haste int
+	FaultFree   bool
+	Misbehavior Misbehavior
+	// RateFactor multiplies the rate of the steady updates; 0 means 1.
+	RateFactor int
 	// The kinds of clients.
 	Bulk, Steady, Bursts, Kube, Leases, Locks, Admin, Compactor bool
 }
@@ -151,14 +151,14 @@ func (w *World) Begin(ctx context.Context, plan Plan, seed uint64) *Phase {
 // prefix returns a key prefix that is unique to this phase.
 func (p *Phase) prefix(kind string) string { return fmt.Sprintf("%s/%d/", kind, p.number) }
 
-// Stop waits for each client to finish its step. Watchers continue until Judge.
+// Stop waits for each client to finish its step. Watchers continue until Check.
 func (p *Phase) Stop() {
 	p.stop()
 	p.clients.Wait()
 }
 
-// Judged counts the checked operations of a phase.
-type Judged struct {
+// CheckCounts counts the checked operations of a phase.
+type CheckCounts struct {
 	// Ordered counts the requests that Porcupine linearized, and Undecided those it gave up on.
 	Ordered, Undecided int
 	// Answers and Events count the responses and events that match the model.
@@ -166,16 +166,16 @@ type Judged struct {
 }
 
 // Add adds the counts of another phase.
-func (j *Judged) Add(o Judged) {
+func (j *CheckCounts) Add(o CheckCounts) {
 	j.Ordered = j.Ordered + o.Ordered
 	j.Undecided = j.Undecided + o.Undecided
 	j.Answers = j.Answers + o.Answers
 	j.Events = j.Events + o.Events
 }
 
-// Judge checks the phase's operation history and watches, and removes its keys. Call it after Stop,
+// Check checks the phase's operation history and watches, and removes its keys. Call it after Stop,
 // once the cluster accepts writes.
-func (p *Phase) Judge() (checked Judged, err error) {
+func (p *Phase) Check() (checked CheckCounts, err error) {
 	defer p.watchers.close()
 	checked.Ordered, checked.Undecided, err = p.registers.check()
 	if err != nil {

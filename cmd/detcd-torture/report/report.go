@@ -31,10 +31,10 @@ type Span struct {
 	Fault       bool
 }
 
-// Error counts one kind of error in storms, under the calm load, and on etcd.
+// Error counts one kind of error in storms, under the fault-free load, and on etcd.
 type Error struct {
-	Kind              string
-	Storm, Calm, Etcd int
+	Kind                   string
+	Storm, FaultFree, Etcd int
 }
 
 // Chart is a set of time series.

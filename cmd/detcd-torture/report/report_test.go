@@ -43,7 +43,7 @@ func TestPage_DrawsFiguresAndFaults(t *testing.T) {
 	page := write(t, Page{Length: 10 * time.Second,
 		Charts: []Chart{{Title: "Memory", Series: []Series{s}}, {Title: "Nothing yet"}},
 		Spans:  []Span{{What: "a cut", From: 2 * time.Second, Until: 3 * time.Second, Fault: true}},
-		Errors: []Error{{Kind: "Unavailable", Storm: 3, Calm: 2, Etcd: 1}},
+		Errors: []Error{{Kind: "Unavailable", Storm: 3, FaultFree: 2, Etcd: 1}},
 	}, ">passed<", `points="0,160.0 500,80.0 1000,40.0 "`, ">200</text>", `x="200" width="100"`,
 		"<title>a cut</title>", "<td>3<td>2<td>1<td>Unavailable")
 	if strings.Count(page, "<svg") != 2 || strings.Contains(page, "<iframe") {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestAllow_ReachesAllThreadsUnlessASlackWasChosen(t *testing.T) {

@@ -18,46 +18,46 @@ type messageWithHeader interface {
 }
 
 // confirmation shows a success: as one line, or as the header in the fields format.
-func confirmation(message messageWithHeader, format string, args ...any) Answer {
-	return Answer{message: message, simple: simpleLine(format, args...), fields: headerOnly(message.GetHeader())}
+func confirmation(message messageWithHeader, format string, args ...any) Printable {
+	return Printable{message: message, simple: simpleLine(format, args...), fields: headerOnly(message.GetHeader())}
 }
 
 // AuthStatus shows whether authentication is enabled.
-func AuthStatus(r *pb.AuthStatusResponse) Answer {
-	return Answer{
+func AuthStatus(r *pb.AuthStatusResponse) Printable {
+	return Printable{
 		message: r,
 		simple:  simpleLine("Authentication Status: %t\nAuthRevision: %d", r.GetEnabled(), r.GetAuthRevision()),
 	}
 }
 
 // UserAdd shows that a user was created.
-func UserAdd(user string, r *pb.AuthUserAddResponse) Answer {
+func UserAdd(user string, r *pb.AuthUserAddResponse) Printable {
 	return confirmation(r, "User %s created", user)
 }
 
 // UserDelete shows that a user was deleted.
-func UserDelete(user string, r *pb.AuthUserDeleteResponse) Answer {
+func UserDelete(user string, r *pb.AuthUserDeleteResponse) Printable {
 	return confirmation(r, "User %s deleted", user)
 }
 
 // UserChangePassword shows that a password was changed.
-func UserChangePassword(r *pb.AuthUserChangePasswordResponse) Answer {
+func UserChangePassword(r *pb.AuthUserChangePasswordResponse) Printable {
 	return confirmation(r, "Password updated")
 }
 
 // UserGrantRole shows that a role was granted.
-func UserGrantRole(user, role string, r *pb.AuthUserGrantRoleResponse) Answer {
+func UserGrantRole(user, role string, r *pb.AuthUserGrantRoleResponse) Printable {
 	return confirmation(r, "Role %s is granted to user %s", role, user)
 }
 
 // UserRevokeRole shows that a role was revoked.
-func UserRevokeRole(user, role string, r *pb.AuthUserRevokeRoleResponse) Answer {
+func UserRevokeRole(user, role string, r *pb.AuthUserRevokeRoleResponse) Printable {
 	return confirmation(r, "Role %s is revoked from user %s", role, user)
 }
 
 // UserGet shows a user's roles.
-func UserGet(user string, r *pb.AuthUserGetResponse) Answer {
-	return Answer{
+func UserGet(user string, r *pb.AuthUserGetResponse) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			w.printf("User: %s\nRoles:", user)
@@ -70,27 +70,27 @@ func UserGet(user string, r *pb.AuthUserGetResponse) Answer {
 }
 
 // UserList lists the users.
-func UserList(r *pb.AuthUserListResponse) Answer {
-	return Answer{message: r, simple: simpleLines(r.GetUsers())}
+func UserList(r *pb.AuthUserListResponse) Printable {
+	return Printable{message: r, simple: simpleLines(r.GetUsers())}
 }
 
 // RoleAdd shows that a role was created.
-func RoleAdd(role string, r *pb.AuthRoleAddResponse) Answer {
+func RoleAdd(role string, r *pb.AuthRoleAddResponse) Printable {
 	return confirmation(r, "Role %s created", role)
 }
 
 // RoleDelete shows that a role was deleted.
-func RoleDelete(role string, r *pb.AuthRoleDeleteResponse) Answer {
+func RoleDelete(role string, r *pb.AuthRoleDeleteResponse) Printable {
 	return confirmation(r, "Role %s deleted", role)
 }
 
 // RoleGrantPermission shows that a permission was granted.
-func RoleGrantPermission(role string, r *pb.AuthRoleGrantPermissionResponse) Answer {
+func RoleGrantPermission(role string, r *pb.AuthRoleGrantPermissionResponse) Printable {
 	return confirmation(r, "Role %s updated", role)
 }
 
 // RoleRevokePermission shows that a permission was revoked.
-func RoleRevokePermission(role, key, end string, r *pb.AuthRoleRevokePermissionResponse) Answer {
+func RoleRevokePermission(role, key, end string, r *pb.AuthRoleRevokePermissionResponse) Printable {
 	target := "range " + formatRange(key, end)
 	if end == "" {
 		target = "key " + key
@@ -99,8 +99,8 @@ func RoleRevokePermission(role, key, end string, r *pb.AuthRoleRevokePermissionR
 }
 
 // RoleList lists the roles.
-func RoleList(r *pb.AuthRoleListResponse) Answer {
-	return Answer{
+func RoleList(r *pb.AuthRoleListResponse) Printable {
+	return Printable{
 		message: r,
 		simple:  simpleLines(r.GetRoles()),
 		fields: func(w *fieldsWriter) {
@@ -115,8 +115,8 @@ func RoleList(r *pb.AuthRoleListResponse) Answer {
 }
 
 // RoleGet shows a role's permissions.
-func RoleGet(role string, r *pb.AuthRoleGetResponse) Answer {
-	return Answer{
+func RoleGet(role string, r *pb.AuthRoleGetResponse) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			w.printf("Role %s\n", role)

@@ -16,12 +16,12 @@ type Backup struct {
 }
 
 // BackupStatus shows a snapshot's status as etcdutl does.
-func BackupStatus(b Backup) Answer {
+func BackupStatus(b Backup) Printable {
 	table := func() ([]string, rows) {
 		return []string{"hash", "revision", "total keys", "total size", "version"},
 			rows{{fmt.Sprintf("%x", b.Hash), fmt.Sprint(b.Revision), fmt.Sprint(b.TotalKey), humanize.Bytes(uint64(b.TotalSize)), b.Version}}
 	}
-	return Answer{
+	return Printable{
 		value: b,
 		simple: func(w *simpleWriter) {
 			_, rows := table()

@@ -8,19 +8,19 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/decode"
+	"github.com/detcd/detcd/internal/decode"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // Blame shows the author and diff of each version of a key. Versions beyond limit serve only as the
 // base of the last diff.
-func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Answer {
+func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Printable {
 	versions := r.GetVersions()
 	if limit > 0 && len(versions) > limit {
 		versions = versions[:limit]
 	}
 	resp := &inspectpb.HistoryResponse{Revision: r.GetRevision(), Versions: versions, CompactRevision: r.GetCompactRevision(), More: r.GetMore() || len(versions) < len(r.GetVersions())}
-	return Answer{
+	return Printable{
 		message: resp,
 		simple: func(w *simpleWriter) {
 			values := valueWriter{simpleWriter: w, View: view}

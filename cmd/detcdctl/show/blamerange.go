@@ -19,10 +19,10 @@ type keyedVersion struct {
 
 // BlameRange is Blame for the history of many keys. Events before the index first serve only as
 // the base of diffs.
-func BlameRange(history *pb.WatchResponse, first int, authors Authors, view View) Answer {
+func BlameRange(history *pb.WatchResponse, first int, authors Authors, view View) Printable {
 	versions := keyedVersions(history.GetEvents(), authors)[first:]
 	slices.Reverse(versions)
-	return Answer{
+	return Printable{
 		value: struct {
 			Revision        int64          `json:"revision"`
 			Versions        []keyedVersion `json:"versions,omitempty"`

@@ -1,6 +1,8 @@
 package show
 
-import "github.com/detcd/detcd/cmd/detcdctl/request"
+import (
+	"github.com/detcd/detcd/cmd/detcdctl/request"
+)
 
 // Keys is a permission's key range. An empty RangeEnd selects the single key, and "\x00" means no
 // upper bound.
@@ -29,8 +31,8 @@ type Can struct {
 }
 
 // RoleCan shows a permission check. etcdctl has no such command.
-func RoleCan(c Can) Answer {
-	return Answer{
+func RoleCan(c Can) Printable {
+	return Printable{
 		value:  c,
 		simple: c.simple,
 		fields: func(w *fieldsWriter) {

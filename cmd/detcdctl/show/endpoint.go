@@ -31,8 +31,8 @@ type HashKV struct {
 
 // EndpointHealth shows health checks. The simple format omits unhealthy endpoints, which the caller
 // reports on stderr.
-func EndpointHealth(all []Health) Answer {
-	return Answer{
+func EndpointHealth(all []Health) Printable {
+	return Printable{
 		value: all,
 		simple: func(w *simpleWriter) {
 			for _, h := range all {
@@ -60,8 +60,8 @@ func EndpointHealth(all []Health) Answer {
 }
 
 // EndpointStatus shows the statuses of endpoints.
-func EndpointStatus(all []Status) Answer {
-	return Answer{
+func EndpointStatus(all []Status) Printable {
+	return Printable{
 		value: all,
 		simple: func(w *simpleWriter) {
 			_, rows := statusTable(all)
@@ -133,7 +133,7 @@ func percentUnused(size, inUse int64) string {
 }
 
 // EndpointHashKV shows the hashes of endpoints.
-func EndpointHashKV(all []HashKV) Answer {
+func EndpointHashKV(all []HashKV) Printable {
 	table := func() (header []string, rows rows) {
 		for _, h := range all {
 			r := h.HashKV
@@ -141,7 +141,7 @@ func EndpointHashKV(all []HashKV) Answer {
 		}
 		return []string{"endpoint", "hash", "hash_revision"}, rows
 	}
-	return Answer{
+	return Printable{
 		value: all,
 		simple: func(w *simpleWriter) {
 			_, rows := table()

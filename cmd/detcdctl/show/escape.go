@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Escaped returns a writer for a terminal, which passes all text through Harmless. It is safe for
-// concurrent use.
+// Escaped returns a writer for a terminal, which passes all text through EscapeLines. It is safe
+// for concurrent use.
 func Escaped(terminal io.Writer) io.Writer { return &escaper{out: terminal} }
 
 // Unescaped undoes Escaped, for output that is meant to control the terminal. It returns any other
@@ -34,7 +34,7 @@ func (e *escaper) Write(p []byte) (int, error) {
 		end = len(text)
 	}
 	e.partial = text[end:]
-	if _, err := io.WriteString(e.out, Harmless(text[:end])); err != nil {
+	if _, err := io.WriteString(e.out, EscapeLines(text[:end])); err != nil {
 		return 0, err
 	}
 	return len(p), nil

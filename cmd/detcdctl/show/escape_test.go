@@ -13,7 +13,7 @@ import (
 func TestPrinter_EscapesOnATerminalOnly(t *testing.T) {
 	const name = "a\x1b]0;title\x07\u009b\nforged"
 	kv := &mvccpb.KeyValue{Key: []byte(name), Value: []byte(name)}
-	for command, answer := range map[string]Answer{
+	for command, answer := range map[string]Printable{
 		"get":         Get(&pb.RangeResponse{Kvs: []*mvccpb.KeyValue{kv}}),
 		"watch":       Watch(&pb.WatchResponse{Events: []*mvccpb.Event{{Kv: kv}}}),
 		"user list":   UserList(&pb.AuthUserListResponse{Users: []string{name}}),

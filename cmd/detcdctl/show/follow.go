@@ -23,8 +23,8 @@ var phaseDescriptions = map[string]string{
 }
 
 // Shadow shows a shadow's status.
-func Shadow(s *inspectpb.ShadowStatus, now time.Time) Answer {
-	return Answer{message: s, simple: func(w *simpleWriter) {
+func Shadow(s *inspectpb.ShadowStatus, now time.Time) Printable {
+	return Printable{message: s, simple: func(w *simpleWriter) {
 		for _, row := range shadowRows(s, now) {
 			if row[1] != "" {
 				w.printf("%-10s %s\n", row[0], Plain(row[1]))

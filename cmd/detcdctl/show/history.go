@@ -11,7 +11,7 @@ import (
 )
 
 // History shows the events of keys in revision order.
-func History(r *pb.WatchResponse, values bool, view View) Answer {
+func History(r *pb.WatchResponse, values bool, view View) Printable {
 	return HistoryWithAuthors(r, nil, values, view)
 }
 
@@ -20,8 +20,8 @@ type Authors map[int64]*inspectpb.Author
 
 // HistoryWithAuthors is History with times and authors in the simple and table formats, unless
 // authors is nil.
-func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view View) Answer {
-	return Answer{
+func HistoryWithAuthors(r *pb.WatchResponse, authors Authors, values bool, view View) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			history := historyWriter{valueWriter{simpleWriter: w, View: view}, map[string]*mvccpb.KeyValue{}}

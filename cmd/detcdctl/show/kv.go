@@ -8,8 +8,8 @@ import (
 )
 
 // Get shows a range response.
-func Get(r *pb.RangeResponse) Answer {
-	return Answer{
+func Get(r *pb.RangeResponse) Printable {
+	return Printable{
 		message: r,
 		simple:  func(w *simpleWriter) { w.keyValues(r.GetKvs()) },
 		fields: func(w *fieldsWriter) {
@@ -24,8 +24,8 @@ func Get(r *pb.RangeResponse) Answer {
 }
 
 // Put shows a put response.
-func Put(r *pb.PutResponse) Answer {
-	return Answer{
+func Put(r *pb.PutResponse) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			w.line("OK")
@@ -43,8 +43,8 @@ func Put(r *pb.PutResponse) Answer {
 }
 
 // Delete shows a delete response.
-func Delete(r *pb.DeleteRangeResponse) Answer {
-	return Answer{
+func Delete(r *pb.DeleteRangeResponse) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			w.line(r.GetDeleted())
@@ -61,8 +61,8 @@ func Delete(r *pb.DeleteRangeResponse) Answer {
 }
 
 // Txn shows a transaction's response.
-func Txn(r *pb.TxnResponse) Answer {
-	return Answer{
+func Txn(r *pb.TxnResponse) Printable {
+	return Printable{
 		message: r,
 		value:   newTxnJSON(r),
 		simple: func(w *simpleWriter) {
@@ -86,7 +86,7 @@ func Txn(r *pb.TxnResponse) Answer {
 	}
 }
 
-func responseOpAnswer(op *pb.ResponseOp) Answer {
+func responseOpAnswer(op *pb.ResponseOp) Printable {
 	switch r := op.GetResponse().(type) {
 	case *pb.ResponseOp_ResponseRange:
 		return Get(r.ResponseRange)
@@ -97,7 +97,7 @@ func responseOpAnswer(op *pb.ResponseOp) Answer {
 	case *pb.ResponseOp_ResponseTxn:
 		return Txn(r.ResponseTxn)
 	}
-	return Answer{ // from a newer API version
+	return Printable{ // from a newer API version
 		simple: func(w *simpleWriter) { w.line("unexpected response", op) },
 		fields: func(w *fieldsWriter) { w.quoted("Unknown", []byte(fmt.Sprint(op))) },
 	}
@@ -144,8 +144,8 @@ type watchJSON struct {
 }
 
 // Watch shows one watch response.
-func Watch(r *pb.WatchResponse) Answer {
-	return Answer{
+func Watch(r *pb.WatchResponse) Printable {
+	return Printable{
 		value: watchJSON{r.GetHeader(), r.GetEvents(), r.GetCompactRevision(), r.GetCanceled(), r.GetCreated(), r.GetCancelReason()},
 		message: &pb.WatchResponse{ // etcdctl omits CancelReason
 			Header: r.GetHeader(), Events: r.GetEvents(), CompactRevision: r.GetCompactRevision(), Canceled: r.GetCanceled(), Created: r.GetCreated(),

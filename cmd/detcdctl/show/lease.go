@@ -34,8 +34,8 @@ type (
 )
 
 // LeaseGrant shows a granted lease.
-func LeaseGrant(r *pb.LeaseGrantResponse) Answer {
-	return Answer{
+func LeaseGrant(r *pb.LeaseGrantResponse) Printable {
+	return Printable{
 		value:   leaseGrantJSON{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetError()},
 		message: r,
 		simple: func(w *simpleWriter) {
@@ -52,8 +52,8 @@ func LeaseGrant(r *pb.LeaseGrantResponse) Answer {
 }
 
 // LeaseRevoke shows that a lease is revoked.
-func LeaseRevoke(id int64, r *pb.LeaseRevokeResponse) Answer {
-	return Answer{
+func LeaseRevoke(id int64, r *pb.LeaseRevokeResponse) Printable {
+	return Printable{
 		value:   r,
 		message: r,
 		simple:  simpleLine("lease %016x revoked", id),
@@ -62,8 +62,8 @@ func LeaseRevoke(id int64, r *pb.LeaseRevokeResponse) Answer {
 }
 
 // LeaseKeepAlive shows one renewal.
-func LeaseKeepAlive(r *pb.LeaseKeepAliveResponse) Answer {
-	return Answer{
+func LeaseKeepAlive(r *pb.LeaseKeepAliveResponse) Printable {
+	return Printable{
 		value:   leaseKeepAliveJSON{r.GetHeader(), r.GetID(), r.GetTTL()},
 		message: r,
 		simple:  simpleLine("lease %016x keepalived with TTL(%d)", r.GetID(), r.GetTTL()),
@@ -76,8 +76,8 @@ func LeaseKeepAlive(r *pb.LeaseKeepAliveResponse) Answer {
 }
 
 // LeaseTimeToLive shows a lease's remaining TTL, and its keys if requested.
-func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Answer {
-	return Answer{
+func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Printable {
+	return Printable{
 		value:   leaseTimeToLiveJSON{r.GetHeader(), r.GetID(), r.GetTTL(), r.GetGrantedTTL(), r.GetKeys()},
 		message: r,
 		simple: func(w *simpleWriter) {
@@ -104,12 +104,12 @@ func LeaseTimeToLive(r *pb.LeaseTimeToLiveResponse, keys bool) Answer {
 }
 
 // Leases lists all leases.
-func Leases(r *pb.LeaseLeasesResponse) Answer {
+func Leases(r *pb.LeaseLeasesResponse) Printable {
 	value := leasesJSON{r.GetHeader(), make([]leaseIDJSON, 0, len(r.GetLeases()))} // not nil: "leases" is a list even if empty
 	for _, l := range r.GetLeases() {
 		value.Leases = append(value.Leases, leaseIDJSON{l.GetID()})
 	}
-	return Answer{
+	return Printable{
 		value:   value,
 		message: r,
 		simple: func(w *simpleWriter) {

@@ -9,8 +9,8 @@ import (
 
 // Alarm lists alarms. The simple format is protobuf's text format with fixed spacing, as the
 // library's varies between builds.
-func Alarm(r *pb.AlarmResponse) Answer {
-	return Answer{
+func Alarm(r *pb.AlarmResponse) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			for _, a := range r.GetAlarms() {
@@ -36,16 +36,16 @@ func Alarm(r *pb.AlarmResponse) Answer {
 }
 
 // MoveLeader shows that leadership was transferred.
-func MoveLeader(from, to uint64, r *pb.MoveLeaderResponse) Answer {
-	return Answer{
+func MoveLeader(from, to uint64, r *pb.MoveLeaderResponse) Printable {
+	return Printable{
 		message: r,
 		simple:  simpleLine("Leadership transferred from %x to %x", from, to),
 	}
 }
 
 // Downgrade shows that a downgrade action (validate, enable or cancel) succeeded.
-func Downgrade(action string, r *pb.DowngradeResponse) Answer {
-	return Answer{
+func Downgrade(action string, r *pb.DowngradeResponse) Printable {
+	return Printable{
 		message: r,
 		simple:  simpleLine("Downgrade %s success, cluster version %s", action, r.GetVersion()),
 	}

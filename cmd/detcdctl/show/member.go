@@ -8,12 +8,12 @@ import (
 )
 
 // MemberAdd shows that a member was added.
-func MemberAdd(r *pb.MemberAddResponse) Answer {
+func MemberAdd(r *pb.MemberAddResponse) Printable {
 	as := ""
 	if r.GetMember().GetIsLearner() {
 		as = " as learner"
 	}
-	return Answer{
+	return Printable{
 		message: r,
 		hexJSON: func() any {
 			return struct {
@@ -27,23 +27,23 @@ func MemberAdd(r *pb.MemberAddResponse) Answer {
 }
 
 // MemberRemove shows that a member was removed.
-func MemberRemove(id uint64, r *pb.MemberRemoveResponse) Answer {
+func MemberRemove(id uint64, r *pb.MemberRemoveResponse) Printable {
 	return memberChange(r, "removed from", id)
 }
 
 // MemberUpdate shows that a member's peer URLs were updated.
-func MemberUpdate(id uint64, r *pb.MemberUpdateResponse) Answer {
+func MemberUpdate(id uint64, r *pb.MemberUpdateResponse) Printable {
 	return memberChange(r, "updated in", id)
 }
 
 // MemberPromote shows that a learner was promoted.
-func MemberPromote(id uint64, r *pb.MemberPromoteResponse) Answer {
+func MemberPromote(id uint64, r *pb.MemberPromoteResponse) Printable {
 	return memberChange(r, "promoted in", id)
 }
 
 // MemberList lists the members.
-func MemberList(r *pb.MemberListResponse) Answer {
-	return Answer{
+func MemberList(r *pb.MemberListResponse) Printable {
+	return Printable{
 		message: r,
 		hexJSON: func() any { return newHexMembership(r) },
 		simple: func(w *simpleWriter) {
@@ -91,8 +91,8 @@ type membershipResponse interface {
 	GetMembers() []*pb.Member
 }
 
-func memberChange(message membershipResponse, action string, id uint64) Answer {
-	return Answer{
+func memberChange(message membershipResponse, action string, id uint64) Printable {
+	return Printable{
 		message: message,
 		hexJSON: func() any { return newHexMembership(message) },
 		simple:  simpleLine("Member %16x %s cluster %16x", id, action, message.GetHeader().GetClusterId()),

@@ -10,11 +10,11 @@ type FileHash struct {
 }
 
 // FileHashKV shows a FileHash as etcdutl does.
-func FileHashKV(h FileHash) Answer {
+func FileHashKV(h FileHash) Printable {
 	table := func() ([]string, rows) {
 		return []string{"hash", "hash revision", "compact revision"}, rows{{fmt.Sprint(h.Hash), fmt.Sprint(h.HashRevision), fmt.Sprint(h.CompactRevision)}}
 	}
-	return Answer{
+	return Printable{
 		value: h,
 		simple: func(w *simpleWriter) {
 			_, rows := table()
@@ -29,7 +29,7 @@ func FileHashKV(h FileHash) Answer {
 	}
 }
 
-// Told returns a custom Answer: text for the simple format, and value for JSON.
-func Told(text string, value any) Answer {
-	return Answer{value: value, simple: func(w *simpleWriter) { w.WriteString(text) }}
+// Custom returns a custom Printable: text for the simple format, and value for JSON.
+func Custom(text string, value any) Printable {
+	return Printable{value: value, simple: func(w *simpleWriter) { w.WriteString(text) }}
 }

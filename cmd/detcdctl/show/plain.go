@@ -20,9 +20,9 @@ func Plain(text string) string {
 	return strconv.Quote(text)
 }
 
-// Harmless escapes multi-line text, such as an error, so that it cannot move the cursor or control
+// EscapeLines escapes multi-line text, such as an error, so that it cannot move the cursor or control
 // the terminal.
-func Harmless(text string) string {
+func EscapeLines(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, isUnsafe) {
 		return text
 	}

@@ -21,10 +21,10 @@ func TestNobodysTextForgesALine(t *testing.T) {
 	yes := can
 	yes.Allowed, yes.OtherRoles = true, nil
 	for name, c := range map[string]struct {
-		answer Answer
+		answer Printable
 		lines  int // of the simple form
 	}{
-		"restore": {Restore(&Restoration{
+		"restore": {Restore(&RestorePlan{
 			Changes: []Change{{Now: kv(forged)}, {Then: kv(forged)}, {Now: kv("1"), Then: kv(forged)}}, LeaseEnded: []*mvccpb.KeyValue{kv(forged)},
 		}, false, View{}), 9},
 		"history":  {History(&pb.WatchResponse{Events: []*mvccpb.Event{{Kv: kv(forged)}, {Kv: kv(forged)}}}, true, View{}), 4},
@@ -62,7 +62,7 @@ func TestPlain(t *testing.T) {
 			t.Errorf("%q is shown as %s, want %s", text, got, want)
 		}
 	}
-	if got := Harmless("one\ntwo\t\x1b[2J\rthree\xff"); got != "one\ntwo\t\\x1b[2J\\rthree\\xff" {
+	if got := EscapeLines("one\ntwo\t\x1b[2J\rthree\xff"); got != "one\ntwo\t\\x1b[2J\\rthree\\xff" {
 		t.Errorf("an error is shown as %q", got)
 	}
 }

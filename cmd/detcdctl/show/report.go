@@ -46,7 +46,7 @@ type Setting struct {
 }
 
 // BugReport shows a report as text, or as JSON.
-func BugReport(r Report) Answer { return Answer{value: r, simple: r.simple} }
+func BugReport(r Report) Printable { return Printable{value: r, simple: r.simple} }
 
 func (r Report) simple(w *simpleWriter) {
 	settings := func(title string, all []Setting) {
@@ -59,7 +59,7 @@ func (r Report) simple(w *simpleWriter) {
 	}
 	lines := func(title string, all []string) {
 		if len(all) > 0 {
-			w.printf("\n## %s\n\n%s\n", title, Harmless(strings.Join(all, "\n")))
+			w.printf("\n## %s\n\n%s\n", title, EscapeLines(strings.Join(all, "\n")))
 		}
 	}
 	w.printf("# Report of %s\n", r.Time)
@@ -86,7 +86,7 @@ func (r Report) simple(w *simpleWriter) {
 		lines("Recent event loop turns", m.Turns)
 		settings("Last hour, one value per minute", m.Hour)
 		if m.Metrics != "" {
-			w.printf("\n## Metrics\n\n%s", Harmless(m.Metrics))
+			w.printf("\n## Metrics\n\n%s", EscapeLines(m.Metrics))
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// Restoration is a restore plan: the changes that return keys to an earlier revision.
-type Restoration struct {
+// RestorePlan is a restore plan: the changes that return keys to an earlier revision.
+type RestorePlan struct {
 	Header        *pb.ResponseHeader `json:"header"`
 	Revision, Now int64              `json:"-"` // the target and the current revision
 	Changes       []Change           `json:"changes"`
@@ -55,8 +55,8 @@ func (c Change) lease() string {
 }
 
 // Restore shows a restore plan, as a diff from the current state to the target.
-func Restore(r *Restoration, keysOnly bool, view View) Answer {
-	return Answer{
+func Restore(r *RestorePlan, keysOnly bool, view View) Printable {
+	return Printable{
 		value: restorationJSON(r, keysOnly),
 		simple: func(w *simpleWriter) {
 			counts := map[string]int{}
@@ -108,12 +108,12 @@ func Restore(r *Restoration, keysOnly bool, view View) Answer {
 	}
 }
 
-func restorationJSON(r *Restoration, keysOnly bool) any {
+func restorationJSON(r *RestorePlan, keysOnly bool) any {
 	out := struct {
-		*Restoration
+		*RestorePlan
 		From int64 `json:"from_revision"`
 		To   int64 `json:"to_revision"`
-	}{&Restoration{Header: r.Header, Changes: []Change{}}, r.Now, r.Revision}
+	}{&RestorePlan{Header: r.Header, Changes: []Change{}}, r.Now, r.Revision}
 	for _, c := range r.Changes {
 		out.Changes = append(out.Changes, Change{withValue(c.Now, !keysOnly), withValue(c.Then, !keysOnly)})
 	}

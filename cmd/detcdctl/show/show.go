@@ -1,5 +1,5 @@
 // Package show renders responses in etcdctl's output formats, byte for byte: simple, json, fields,
-// table and protobuf. An Answer defines how one response looks in each format. A Printer selects
+// table and protobuf. A Printable defines how one response looks in each format. A Printer selects
 // the format and writes it.
 //
 // The package makes no requests and chooses no exit codes; an unsupported format is an ErrFormat. A
@@ -25,14 +25,14 @@ import (
 // Formats are the values of --write-out that New accepts.
 var Formats = []string{"fields", "json", "protobuf", "simple", "table"}
 
-// ErrFormat is returned by Print if an Answer lacks the format.
+// ErrFormat is returned by Print if a Printable lacks the format.
 type ErrFormat struct{ Format string }
 
 func (e ErrFormat) Error() string { return e.Format + " not supported as output format" }
 
-// Answer is a printable response, with a renderer per format. A nil field is an unsupported format.
+// Printable is a printable response, with a renderer per format. A nil field is an unsupported format.
 // etcdctl has the same gaps, but also lacks protobuf for leases.
-type Answer struct {
+type Printable struct {
 	message proto.Message // protobuf, and json unless value is set
 	value   any           // json
 	hexJSON func() any    // json with --hex
@@ -75,7 +75,7 @@ func (p *Printer) Format() string { return p.options.Format }
 func (p *Printer) Simple() bool { return p.options.Format == "simple" }
 
 // Print writes a response. It returns the writer's error, or an ErrFormat without writing anything.
-func (p *Printer) Print(a Answer) error {
+func (p *Printer) Print(a Printable) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := bufio.NewWriterSize(p.out, 64<<10) // stream, as a second copy may not fit in memory
@@ -93,7 +93,7 @@ func (p *Printer) Printf(format string, args ...any) error {
 	return err
 }
 
-func (p *Printer) render(b *bufio.Writer, a Answer) error {
+func (p *Printer) render(b *bufio.Writer, a Printable) error {
 	switch {
 	case p.options.Format == "simple" && a.simple != nil:
 		a.simple(&simpleWriter{b, p.options})
@@ -119,7 +119,7 @@ func (p *Printer) render(b *bufio.Writer, a Answer) error {
 
 // json returns the value for encoding/json. Like etcdctl, it uses Go's encoding instead of
 // canonical protobuf JSON, so 64-bit integers are numbers.
-func (a Answer) json(hex bool) any {
+func (a Printable) json(hex bool) any {
 	switch {
 	case hex && a.hexJSON != nil:
 		return a.hexJSON()

@@ -14,7 +14,7 @@ import (
 
 // What the command line's tape holds is compared there with what etcdctl prints. Here is what one server cannot easily be brought to answer.
 
-func shown(t *testing.T, a Answer, o Options) string {
+func shown(t *testing.T, a Printable, o Options) string {
 	t.Helper()
 	var out bytes.Buffer
 	p, ok := New(&out, o)
@@ -38,7 +38,7 @@ func TestNew_KnowsFiveFormats(t *testing.T) {
 }
 
 func TestPrint_AFormatThatAnAnswerDoesNotHave(t *testing.T) {
-	for format, a := range map[string]Answer{
+	for format, a := range map[string]Printable{
 		"table":    Put(&pb.PutResponse{}),
 		"fields":   UserList(&pb.AuthUserListResponse{}),
 		"protobuf": EndpointHealth(nil),
@@ -99,7 +99,7 @@ func TestLease_Protobuf(t *testing.T) {
 func TestMembers_HexJSON(t *testing.T) {
 	m := &pb.Member{ID: 0xff, Name: "n", PeerURLs: []string{"p"}, IsLearner: true}
 	for _, c := range []struct {
-		a    Answer
+		a    Printable
 		want string
 	}{
 		{

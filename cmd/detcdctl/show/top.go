@@ -197,7 +197,7 @@ func (t *Top) Lines(width, sortColumn int) (lines []TopLine) {
 			"This is a shadow, at most %s behind its source. It takes no writes."),
 			formatLag(t.ShadowBehindMs))
 	}
-	lines = append(lines, t.Troubles(width)...)
+	lines = append(lines, t.ProblemLines(width)...)
 	for _, section := range []struct {
 		title string
 		names []TopWritten
@@ -238,9 +238,9 @@ func (t *Top) headline(width int) (lines []TopLine) {
 	return append(lines, TopLine{})
 }
 
-// Troubles renders the errors of members, the problems and their advice. It wraps long lines
+// ProblemLines renders the errors of members, the problems and their advice. It wraps long lines
 // instead of truncating them.
-func (t *Top) Troubles(width int) (lines []TopLine) {
+func (t *Top) ProblemLines(width int) (lines []TopLine) {
 	add := func(kind TopKind, indent, text string) {
 		for _, line := range wrapText(text, width-len(indent)) {
 			lines = append(lines, TopLine{indent + line, kind})
@@ -400,8 +400,8 @@ func alignColumns(rows rows) (lines []string) {
 }
 
 // TopOnce shows t without refreshing.
-func TopOnce(t Top) Answer {
-	return Answer{
+func TopOnce(t Top) Printable {
+	return Printable{
 		value: t,
 		simple: func(w *simpleWriter) {
 			for _, line := range t.Lines(w.Width, 0) {

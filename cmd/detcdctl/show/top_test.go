@@ -21,7 +21,7 @@ func TestTop_CutsNothingOffWhatIsWrong(t *testing.T) {
 	}
 	for _, width := range []int{1, 5, 20, 40, 80} {
 		lines := top.Lines(width, 0)
-		if !strings.Contains(letters(lines), letters(top.Troubles(0))) {
+		if !strings.Contains(letters(lines), letters(top.ProblemLines(0))) {
 			t.Errorf("at %d columns something is missing: %v", width, lines)
 		}
 		for _, line := range lines {

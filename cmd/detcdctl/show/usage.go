@@ -8,8 +8,8 @@ import (
 )
 
 // Usage shows quota usage by prefix, and optionally the largest keys.
-func Usage(r *inspectpb.UsageResponse, largest bool) Answer {
-	return Answer{
+func Usage(r *inspectpb.UsageResponse, largest bool) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			const line = "%10s %10s %10s %10s  %s\n"
@@ -75,8 +75,8 @@ func usageFields(w *fieldsWriter, a *inspectpb.Amount) {
 }
 
 // Find shows the keys that a search has found.
-func Find(r *inspectpb.FindResponse) Answer {
-	return Answer{
+func Find(r *inspectpb.FindResponse) Printable {
+	return Printable{
 		message: r,
 		simple: func(w *simpleWriter) {
 			for _, k := range r.GetKeys() {

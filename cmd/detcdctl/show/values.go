@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/decode"
+	"github.com/detcd/detcd/internal/decode"
 )
 
 // View controls how Blame, History and Restore show values in the simple and table formats. The

@@ -8,20 +8,20 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	k8s "github.com/detcd/detcd/decode/decodetest"
+	k8s "github.com/detcd/detcd/internal/decode/decodetest"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // threeWays are what blame, history and restore answer of a key that had one value and then another.
-func threeWays(key, first, second string, view View) map[string]Answer {
+func threeWays(key, first, second string, view View) map[string]Printable {
 	a := &mvccpb.KeyValue{Key: []byte(key), Value: []byte(first), ModRevision: 2, Version: 1}
 	b := &mvccpb.KeyValue{Key: []byte(key), Value: []byte(second), ModRevision: 3, Version: 2}
-	return map[string]Answer{
+	return map[string]Printable{
 		"blame": Blame(a.Key, &inspectpb.HistoryResponse{Versions: []*inspectpb.KeyVersion{
 			{Value: b.Value, ModRevision: 3, Version: 2}, {Value: a.Value, ModRevision: 2, Version: 1},
 		}}, 0, view),
 		"history": History(&pb.WatchResponse{Events: []*mvccpb.Event{{Kv: a}, {Kv: b}}}, true, view),
-		"restore": Restore(&Restoration{Changes: []Change{{Now: a, Then: b}}}, false, view),
+		"restore": Restore(&RestorePlan{Changes: []Change{{Now: a, Then: b}}}, false, view),
 	}
 }
 

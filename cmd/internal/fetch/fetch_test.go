@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -117,7 +117,7 @@ func TestRetrier_DeliversEachByteAndNameOnce(t *testing.T) {
 func TestRetrier_GivesUp(t *testing.T) {
 	for cause, attempts := range map[error][2]int64{
 		errUnavailable: {30, 70}, denied{errUnavailable}: {1, 1},
-		port.ErrNotExist: {1, 1}, port.ErrGarbled: {1, 1},
+		port.ErrNotExist: {1, 1}, port.ErrObjectCorrupt: {1, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFake(1, 1)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/detcd/detcd/node/archive"
+	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 )
 

@@ -40,7 +40,7 @@ type backoff struct {
 // permanent reports whether a retry can't help: see port.Bucket.
 func permanent(err error) bool {
 	var marked interface{ Permanent() bool }
-	return errors.Is(err, port.ErrNotExist) || errors.Is(err, port.ErrGarbled) ||
+	return errors.Is(err, port.ErrNotExist) || errors.Is(err, port.ErrObjectCorrupt) ||
 		errors.As(err, &marked) && marked.Permanent()
 }
 

@@ -16,10 +16,10 @@ type Comparison struct {
 
 // Compare holds detcd's answers against etcd's. A shadow has other ports, and is compared with all
 // of etcd's that the same clients can reach.
-func Compare(etcd, detcd Answers) (c Comparison) {
+func Compare(etcd, detcd ProbeResults) (c Comparison) {
 	for _, ours := range detcd.All {
 		theirs := etcd.matching(ours)
-		accepted := slices.ContainsFunc(theirs, func(a Answer) bool { return a.Accepted })
+		accepted := slices.ContainsFunc(theirs, func(a ProbeResult) bool { return a.Accepted })
 		probe := fmt.Sprintf("%s at the %s port %s", ours.Probe, ours.Role, ours.Address)
 		switch {
 		case ours.Accepted && !accepted:
@@ -28,7 +28,7 @@ func Compare(etcd, detcd Answers) (c Comparison) {
 		case !ours.Accepted && accepted:
 			c.Warnings = append(c.Warnings, "detcd refuses "+probe+", and etcd accepted that.")
 		}
-		login := Answer{Role: Client, Address: ours.Address, Probe: noLogin}
+		login := ProbeResult{Role: Client, Address: ours.Address, Probe: noLogin}
 		if ours.Role == Client && ours.Probe == plainHTTP &&
 			!slices.ContainsFunc(detcd.All, login.asks) {
 			c.Warnings = append(c.Warnings, fmt.Sprintf("%s was not probed at %s, which refuses the "+
@@ -40,14 +40,14 @@ func Compare(etcd, detcd Answers) (c Comparison) {
 }
 
 // asks reports whether two answers are to the same probe at the same port.
-func (a Answer) asks(b Answer) bool {
+func (a ProbeResult) asks(b ProbeResult) bool {
 	return a.Role == b.Role && a.Address == b.Address && a.Probe == b.Probe
 }
 
 // matching returns the answers to the same probe at the same port, or else at similar ones.
-func (a *Answers) matching(other Answer) []Answer {
-	samePort := slices.ContainsFunc(a.All, func(b Answer) bool { return b.Address == other.Address })
-	return slices.DeleteFunc(slices.Clone(a.All), func(b Answer) bool {
+func (a *ProbeResults) matching(other ProbeResult) []ProbeResult {
+	samePort := slices.ContainsFunc(a.All, func(b ProbeResult) bool { return b.Address == other.Address })
+	return slices.DeleteFunc(slices.Clone(a.All), func(b ProbeResult) bool {
 		if samePort {
 			return !b.asks(other)
 		}
@@ -56,13 +56,13 @@ func (a *Answers) matching(other Answer) []Answer {
 }
 
 // local reports whether only this machine can reach the port.
-func (a Answer) local() bool {
+func (a ProbeResult) local() bool {
 	host, _, _ := net.SplitHostPort(a.Address) // from a valid URL
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // fix names the settings that make detcd refuse a probe.
-func (a Answer) fix() string {
+func (a ProbeResult) fix() string {
 	prefix, urls := "ETCD_", "ETCD_LISTEN_CLIENT_URLS"
 	if a.Role == Peer {
 		prefix, urls = "ETCD_PEER_", "ETCD_LISTEN_PEER_URLS"

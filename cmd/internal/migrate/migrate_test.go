@@ -5,16 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 func TestCompare_MatchesPortsByWhoCanReachThem(t *testing.T) {
-	plain := func(address string, accepted bool) Answer {
-		return Answer{Peer, address, plainHTTP, accepted}
+	plain := func(address string, accepted bool) ProbeResult {
+		return ProbeResult{Peer, address, plainHTTP, accepted}
 	}
-	etcd := Answers{All: []Answer{plain("127.0.0.1:2380", true), plain("10.0.0.1:2380", false)}}
+	etcd := ProbeResults{All: []ProbeResult{plain("127.0.0.1:2380", true), plain("10.0.0.1:2380", false)}}
 	for _, c := range []struct {
-		detcd            Answer
+		detcd            ProbeResult
 		opened, warnings int
 	}{
 		{plain("127.0.0.1:2380", true), 0, 0},
@@ -23,9 +23,9 @@ func TestCompare_MatchesPortsByWhoCanReachThem(t *testing.T) {
 		{plain("10.0.0.1:12380", true), 1, 0},
 		{plain("0.0.0.0:2380", true), 1, 0},
 		{plain("127.0.0.1:2380", false), 0, 1},
-		{Answer{Client, "10.0.0.1:2379", plainHTTP, false}, 0, 1}, // no read was probed
+		{ProbeResult{Client, "10.0.0.1:2379", plainHTTP, false}, 0, 1}, // no read was probed
 	} {
-		got := Compare(etcd, Answers{All: []Answer{c.detcd}})
+		got := Compare(etcd, ProbeResults{All: []ProbeResult{c.detcd}})
 		if len(got.Opened) != c.opened || len(got.Warnings) != c.warnings {
 			t.Errorf("%+v: %+v", c.detcd, got)
 		}
@@ -34,7 +34,7 @@ func TestCompare_MatchesPortsByWhoCanReachThem(t *testing.T) {
 
 func TestProbe_AClosedPortIsNoRefusal(t *testing.T) {
 	urls := []url.URL{{Scheme: "https", Host: processtest.Addresses(t, 1)[0]}}
-	if err := new(Answers).Probe(Client, urls); err == nil || !strings.Contains(err.Error(), "dial") {
+	if err := new(ProbeResults).Probe(Client, urls); err == nil || !strings.Contains(err.Error(), "dial") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -31,20 +31,20 @@ const (
 	noLogin       = "a read without a login"
 )
 
-// Answer is the result of one probe at one port.
-type Answer struct {
+// ProbeResult is the result of one probe at one port.
+type ProbeResult struct {
 	Role     Role
 	Address  string // host:port
 	Probe    string
 	Accepted bool
 }
 
-// Answers is what a server accepts and refuses.
-type Answers struct {
+// ProbeResults is what a server accepts and refuses.
+type ProbeResults struct {
 	// CertFile and KeyFile let the read without a login pass mutual TLS. They are the member's own.
 	// Both servers are probed with the same files, as a certificate can name a user.
 	CertFile, KeyFile string
-	All               []Answer
+	All               []ProbeResult
 }
 
 // probeTimeout ends one request. Silence is an error, and never counts as a refusal.
@@ -52,7 +52,7 @@ const probeTimeout = 10 * time.Second
 
 // Probe adds the answers of a server's ports. Unix sockets are left out. The read without a login
 // has no answer at a port that admits none of the probing connections.
-func (a *Answers) Probe(role Role, urls []url.URL) error {
+func (a *ProbeResults) Probe(role Role, urls []url.URL) error {
 	var addresses []string
 	secure := map[string]bool{} // one port may serve both schemes
 	for _, u := range urls {
@@ -71,7 +71,7 @@ func (a *Answers) Probe(role Role, urls []url.URL) error {
 	return nil
 }
 
-func (a *Answers) probePort(role Role, address string, secure bool) error {
+func (a *ProbeResults) probePort(role Role, address string, secure bool) error {
 	var anonymous, certified access
 	plain, err := try(role, "http://"+address, nil)
 	if err == nil && secure {
@@ -85,7 +85,7 @@ func (a *Answers) probePort(role Role, address string, secure bool) error {
 		}
 	}
 	add := func(probe string, accepted bool) {
-		a.All = append(a.All, Answer{role, address, probe, accepted})
+		a.All = append(a.All, ProbeResult{role, address, probe, accepted})
 	}
 	add(plainHTTP, plain >= connects)
 	add(noCertificate, max(plain, anonymous) >= connects)

@@ -85,8 +85,8 @@ func (p *Process) Abs(path string) string {
 	return filepath.Join(p.Dir, path)
 }
 
-// Seen returns a path by which the caller reaches the file that the process sees at path.
-func (p *Process) Seen(path string) string { return p.root + p.Abs(path) }
+// HostPath returns a path by which the caller reaches the file that the process sees at path.
+func (p *Process) HostPath(path string) string { return p.root + p.Abs(path) }
 
 // HasOpen reports whether the process has the file at path open.
 func (p *Process) HasOpen(path string) bool {
@@ -103,8 +103,8 @@ func (p *Process) Private(path string) bool {
 			}
 		}
 	}
-	_, err := os.Stat(p.Seen(path))
-	return err == nil && !sameFile(p.Seen(path), path)
+	_, err := os.Stat(p.HostPath(path))
+	return err == nil && !sameFile(p.HostPath(path), path)
 }
 
 func sameFile(a, b string) bool {

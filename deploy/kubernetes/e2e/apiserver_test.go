@@ -24,7 +24,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	watchtools "k8s.io/client-go/tools/watch"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 // TestAPIServer does what clusters live on, with each version of kube-apiserver that was built, on one member and on three.
@@ -100,7 +100,7 @@ func startAPIServer(t *testing.T, program, tls string, members []*member) *apiSe
 func (a *apiServer) awaitReady(t testing.TB) {
 	t.Helper()
 	eventually(t, "kube-apiserver is ready", func() error {
-		if !a.process.Runs() {
+		if !a.process.IsRunning() {
 			t.Fatal("kube-apiserver has ended")
 		}
 		text, err := a.RESTClient().Get().AbsPath("/readyz").Param("verbose", "").DoRaw(t.Context())
@@ -364,7 +364,7 @@ func (a *apiServer) leaderKilled(t *testing.T) {
 				t.Fatalf("after %d of %d the watch tells %s %v", len(told), len(stored), event.Type, event.Object)
 			}
 			told[m.Name] = true
-		case <-time.After(patience):
+		case <-time.After(waitLimit):
 			t.Fatalf("the watch has told %d of %d", len(told), len(stored))
 		}
 	}

@@ -13,17 +13,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
-// patience is how long a test waits for what must come. No healthy server needs it.
-const patience = 2 * time.Minute
+// waitLimit is how long a test waits for what must come. No healthy server needs it.
+const waitLimit = 2 * time.Minute
 
 // eventually calls try until it returns nil.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	if err := processtest.Retry(patience, 50*time.Millisecond, try); err != nil {
-		t.Fatalf("%s: still not after %v: %v", what, patience, err)
+	if err := processtest.Retry(waitLimit, 50*time.Millisecond, try); err != nil {
+		t.Fatalf("%s: still not after %v: %v", what, waitLimit, err)
 	}
 }
 

@@ -57,5 +57,5 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// For netio/processtest. Run `go mod tidy` here after raising a dependency of detcd.
+// For internal/e2e/processtest. Run `go mod tidy` here after raising a dependency of detcd.
 replace github.com/detcd/detcd => ../../..

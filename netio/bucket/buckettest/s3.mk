@@ -20,7 +20,7 @@ s3-test-%: s3-install-% s3-install-aws
 	PATH="$(call s3_prefix,aws)/bin:$$PATH" \
 	DETCD_S3_SERVER="$(call s3_prefix,$*)/bin/$*" DETCD_RUNBOOKS=all \
 		$(GO) test $(VETTED) -count=1 -p 1 -timeout 30m -run '$(S3_TESTS)' \
-		./netio/bucket ./cmd/detcdutl ./netio/e2e ./cmd/internal/runbook
+		./netio/bucket ./cmd/detcdutl ./internal/e2e ./internal/e2e/runbook
 
 s3-install-%:
 	$(if $(S3_PACKAGE_$*),,$(error S3_SERVERS takes minio, garage and weed, not $*))

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/mark/suite"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 // command hides the developer's settings, which servers read from the working directory, HOME and
@@ -31,11 +31,11 @@ func startProcess(t testing.TB, cmd *exec.Cmd) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if !p.Runs() {
+		if !p.IsRunning() {
 			output, _ := os.ReadFile(log)
 			t.Errorf("%s exited:\n%s", cmd.Path, output[max(0, len(output)-2000):])
 		}
-		p.End()
+		p.KillAndWait()
 	})
 }
 

@@ -29,8 +29,8 @@ const (
 	Cold   = "8f1f8e2" // 8, made by testdata/released/cold.sh; see Answers
 )
 
-// Shipped is the build that wrote the backup buckets here, in format version 12.
-const Shipped = "34389aa"
+// WithBackups is the build that wrote the backup buckets here, in format version 12.
+const WithBackups = "34389aa"
 
 // LogNames is the last build that names data files *.log, in format version 12. It wrote a data
 // directory, and LogNamesBuckets, laid out as for Buckets. DataDir and Answers accept both.
@@ -49,7 +49,7 @@ const (
 // Buckets unpacks two buckets that restore the same state. The file key decrypts the second.
 func Buckets(t testing.TB) (plain, encrypted, key string) {
 	t.Helper()
-	dir := DataDir(t, Shipped)
+	dir := DataDir(t, WithBackups)
 	return filepath.Join(dir, "plain"), filepath.Join(dir, "secret"), filepath.Join(dir, "key.txt")
 }
 
@@ -129,7 +129,7 @@ type Answer struct {
 	Request, Response json.RawMessage
 }
 
-// Answers returns the responses that the build Cold or Shipped gave for its data.
+// Answers returns the responses that the build Cold or WithBackups gave for its data.
 func Answers(t testing.TB, build string) (answers []Answer) {
 	t.Helper()
 	for lines := json.NewDecoder(openGzip(t, build+".answers.gz")); lines.More(); {

@@ -6,7 +6,7 @@ import (
 )
 
 // Budget returns the current memory budget for keys, small values and their history
-// (node.Limits.StoreBytes).
+// (core.Limits.StoreBytes).
 func (m *Memory) Budget() int64 {
 	return memoryBudget(m.configuredBudget, m.Limit().Bytes, installedOnce())
 }
@@ -14,7 +14,7 @@ func (m *Memory) Budget() int64 {
 // ToolBudget returns the Budget of a member with default flags on this machine. GOMEMLIMIT lowers
 // it: a tool has no flag for that, and a budget refuses no work.
 func ToolBudget() int64 {
-	limit := min(readSystemLimits(GroupRoot).effective(0).Bytes, processCollector().hint)
+	limit := min(readSystemLimits(CgroupRoot).effective(0).Bytes, processCollector().hint)
 	return memoryBudget(0, limit, installedOnce())
 }
 

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/mark/suite"
+	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
 func TestSoftLimit(t *testing.T) {
@@ -43,7 +43,7 @@ func TestGOMEMLIMIT_OnlySteersTheCollector(t *testing.T) {
 		}
 		return
 	}
-	GroupRoot = t.TempDir()
+	CgroupRoot = t.TempDir()
 	core, logs := observer.New(zap.InfoLevel)
 	m := NewMemory(0, 0, zap.New(core))
 	if m.Limit().Bytes != unbounded || !m.Fits(10*hint) || m.Budget() != installedOnce()/4 {

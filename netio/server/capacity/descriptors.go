@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/netio/door/listen"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 )
 
@@ -39,16 +39,16 @@ const (
 // Descriptors divides the file descriptor limit among its users.
 type Descriptors struct {
 	limit int
-	// MaxClients bounds Clients, and maxMetrics bounds Metrics. Newcomers is the limit on pending
-	// peer handshakes (transport.Config).
-	MaxClients, maxMetrics, Newcomers int
+	// MaxClients bounds Clients, and maxMetrics bounds Metrics. MaxPendingConns is the limit on
+	// pending peer handshakes (transport.Config).
+	MaxClients, maxMetrics, MaxPendingConns int
 	// ValueFiles is how many value files may stay open beyond the reserved descriptors.
 	ValueFiles int
 	// Clients and Metrics each limit the connections of a group of listeners.
 	Clients, Metrics *listen.Limit
 
 	log        *zap.Logger
-	logLimiter *logging.Rarely
+	logLimiter *logging.RateLimiter
 }
 
 // divideDescriptors computes the connection limits for a descriptor limit.
@@ -61,12 +61,12 @@ func divideDescriptors(limit uint64) (Descriptors, error) {
 			"or LimitNOFILE in systemd; %d is recommended)",
 			limit, reservedDescriptors, recommendedDescriptors)
 	}
-	d.Newcomers = max(1, min(maxPeerHandshakes, available/16))
+	d.MaxPendingConns = max(1, min(maxPeerHandshakes, available/16))
 	d.maxMetrics = max(minMetricsConns, min(maxMetricsConns, available/32))
 	if d.limit >= recommendedDescriptors/2 {
 		d.ValueFiles = min(maxValueFiles, available/64)
 	}
-	d.MaxClients = max(1, available-d.ValueFiles-2*d.Newcomers-(d.maxMetrics-minMetricsConns))
+	d.MaxClients = max(1, available-d.ValueFiles-2*d.MaxPendingConns-(d.maxMetrics-minMetricsConns))
 	return d, nil
 }
 
@@ -80,7 +80,7 @@ func ShareDescriptors(log *zap.Logger) (*Descriptors, error) {
 		log.Warn("file descriptor limit is low; raise it (ulimit -n, or LimitNOFILE in systemd)", zap.Int("limit", d.limit),
 			zap.Int("recommended-limit", recommendedDescriptors), zap.Int("client-connections", d.MaxClients))
 	}
-	d.log, d.logLimiter = log, logging.NewRarely(shortageLogInterval)
+	d.log, d.logLimiter = log, logging.NewRateLimiter(shortageLogInterval)
 	d.Clients, d.Metrics = d.newConnLimit("clients", d.MaxClients), d.newConnLimit("metrics", d.maxMetrics)
 	return &d, nil
 }

@@ -32,10 +32,10 @@ func (g *startupGuard) logFits(bytes int64) error {
 // stateFits implements node.Ports.StateFits. How much the entries add to the state is unknown until
 // the running member applies them. It is rarely more than their own size.
 func (g *startupGuard) stateFits(stateBytes int64) error {
-	if g.hard.Refuses(stateBytes + g.logBytes) {
+	if g.hard.Exceeds(stateBytes + g.logBytes) {
 		return fmt.Errorf("%w: %s. Nothing was changed", ErrMemory, g.explain(stateBytes, g.hard))
 	}
-	if stateBytes > 0 && !g.warned && g.Doubts(stateBytes+2*g.logBytes) {
+	if stateBytes > 0 && !g.warned && g.MayExceed(stateBytes+2*g.logBytes) {
 		g.warned = true
 		g.log.Warn("the data of this member may not fit into memory; if this is the last log "+
 			"line, the process was OOM-killed",
@@ -47,13 +47,13 @@ func (g *startupGuard) stateFits(stateBytes int64) error {
 // checkBothStatesFit returns an error if the current and a received state together may exceed the
 // limit. It leaves a margin, as a process that is OOM-killed would never try to spool the snapshot.
 func checkBothStatesFit(limit space.Limit, stateBytes int64) error {
-	if !limit.Refuses(stateBytes) && !limit.Doubts(stateBytes) {
+	if !limit.Exceeds(stateBytes) && !limit.MayExceed(stateBytes) {
 		return nil
 	}
 	err := fmt.Errorf("the old and the new state need more than %s, and %s. Give it %s",
 		space.MiB(stateBytes), limit, limit.More)
-	if !limit.Refuses(stateBytes) {
-		return fmt.Errorf("%w: %w", space.ErrDoubtful, err)
+	if !limit.Exceeds(stateBytes) {
+		return fmt.Errorf("%w: %w", space.ErrMayNotFit, err)
 	}
 	return err
 }

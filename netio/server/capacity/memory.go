@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/space"
 )
 
@@ -21,7 +22,7 @@ type Memory struct {
 	configuredLimit, configuredBudget int64 // config.Member's MemoryLimit and MemoryBudget
 	root                              string
 	log                               *zap.Logger
-	limits                            atomic.Pointer[memoryLimits] // as of the last Follow
+	limits                            atomic.Pointer[memoryLimits] // as of the last Refresh
 	used                              func() int64
 	freeRequests                      atomic.Int32 // see free
 }
@@ -30,15 +31,15 @@ type Memory struct {
 // may fill.
 const softLimitPercent = 90
 
-// GroupRoot is the root directory for cgroup files. Tests override it.
-var GroupRoot = "/"
+// CgroupRoot is the root directory for cgroup files. Tests override it.
+var CgroupRoot = "/"
 
 // NewMemory reads the limits, and sets the garbage collector's soft limit below them. limit and
 // budget are config.Member's MemoryLimit and MemoryBudget.
 func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
-	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: GroupRoot,
+	m := &Memory{configuredLimit: limit, configuredBudget: budget, root: CgroupRoot,
 		log: log, used: InUse}
-	m.Follow()
+	m.Refresh()
 	if hint := processCollector().hint; limit == 0 && hint < m.Limit().Bytes {
 		log.Info("GOMEMLIMIT only steers the garbage collector, and the data may exceed it; to "+
 			"refuse writes and large requests near a limit, set --memory-limit",
@@ -47,27 +48,27 @@ func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
 	return m
 }
 
-// Provide sets a member's memory limits and ports, except Ports.Space. loadedPercent returns how
+// Configure sets a member's memory limits and ports, except Ports.Space. loadedPercent returns how
 // much of the snapshot has been read at startup.
-func (m *Memory) Provide(limits *node.Limits, ports *node.Ports, loadedPercent func() int64) {
+func (m *Memory) Configure(limits *core.Limits, ports *node.Ports, loadedPercent func() int64) {
 	limits.StoreBytes, limits.HistoryBytes = m.Budget(), historyBudget(m.configuredBudget)
 	if limit := m.Limit().Bytes; limit < 1<<30 { // the defaults would take 150 MiB on a leader
 		bufferBytes := int(max(limit/32, 4<<20))
-		limits.AppendsUnderWayBytes = bufferBytes
+		limits.AppendsInFlightBytes = bufferBytes
 		limits.RunAheadBytes = bufferBytes
-		limits.SwampedBytes = bufferBytes
+		limits.ValueBacklogBytes = bufferBytes
 	}
 	guard := &startupGuard{memoryLimits: *m.limits.Load(), log: m.log, loadedPercent: loadedPercent}
 	ports.LogFits = guard.logFits
 	ports.StateFits = guard.stateFits
 	ports.Budget = m.Budget
 	ports.FreeMemory = m.free
-	ports.BothFit = func(stateBytes int64) error { return checkBothStatesFit(m.limits.Load().hard, stateBytes) }
+	ports.CheckSnapshotMemory = func(stateBytes int64) error { return checkBothStatesFit(m.limits.Load().hard, stateBytes) }
 }
 
-// Follow rereads the limits, as a container's can change at run time. It also updates Go's soft
+// Refresh rereads the limits, as a container's can change at run time. It also updates Go's soft
 // limit. It must not be called concurrently.
-func (m *Memory) Follow() {
+func (m *Memory) Refresh() {
 	limits := readSystemLimits(m.root).effective(m.configuredLimit)
 	prev := m.limits.Swap(&limits)
 	if prev != nil && *prev == limits {
@@ -93,7 +94,7 @@ func (m *Memory) Fits(bytes int64) bool {
 }
 
 // InUse returns the live heap as of the last collection, plus the runtime's own memory. Garbage
-// does not count: Go collects it before the heap doubles or reaches the limit (Memory.Follow).
+// does not count: Go collects it before the heap doubles or reaches the limit (Memory.Refresh).
 func InUse() int64 {
 	samples := []gometrics.Sample{
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"},

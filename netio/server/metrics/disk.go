@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/values"
+	"github.com/detcd/detcd/node/storage/values"
 )
 
 // snapshotPrefix begins the name of a snapshot file, also while it is written. Their directory also

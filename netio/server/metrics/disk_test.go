@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/snapshot"
+	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/sim/world"
 )
 

@@ -11,15 +11,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/shadow"
 	"github.com/detcd/detcd/node/space"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Member holds the sources of a running member's metrics.
@@ -30,9 +32,9 @@ type Member struct {
 	Quota          int64     // bytes
 	Log, Snapshots port.Disk // the WAL and the snapshot files
 	Peers          func() []transport.PeerStatus
-	// Astray returns an error while the member rejects writes because its files are out of place
-	// (disk.ErrAstray).
-	Astray func() error
+	// FilesMissing returns an error while the member rejects writes because its files are out of place
+	// (disk.ErrFilesMissing).
+	FilesMissing func() error
 	// Certificates returns the certificate expiry of the ports "peer" and "client", if they use
 	// TLS.
 	Certificates func() map[string]time.Time
@@ -44,8 +46,8 @@ type Member struct {
 	BackupUnset bool
 }
 
-// Show registers a member's metrics. They must not be gathered before its driver runs.
-func (m *Metrics) Show(member *Member) {
+// RegisterMember registers a member's metrics. They must not be gathered before its driver runs.
+func (m *Metrics) RegisterMember(member *Member) {
 	m.Registry.MustRegister(collectorFunc(member.collectState), collectorFunc(member.collectStatus), collectorFunc(member.collectPeers),
 		collectorFunc(member.collectResources), collectorFunc(m.collectCounters), collectorFunc(collectBuild))
 }
@@ -102,7 +104,7 @@ func (m *Member) collectStatus(s sampleSink) {
 	status := m.Driver.Status()
 	s.boolGauge("etcd_server_id", true, "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", formatID(m.ID))
 	s.boolGauge("etcd_server_has_leader", status.Leader != 0, "Whether or not a leader exists. 1 is existence, 0 is not.")
-	s.boolGauge("etcd_server_is_leader", status.Role == node.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
+	s.boolGauge("etcd_server_is_leader", status.Role == core.Leader, "Whether or not this member is a leader. 1 if is, 0 otherwise.")
 	s.boolGauge("etcd_server_snapshot_apply_in_progress_total", status.Installing, "1 if the server is applying the incoming snapshot. 0 if none.")
 	for _, cause := range node.HealthCauses {
 		s.boolGauge("detcd_unhealthy", status.Health.Cause == cause,
@@ -110,7 +112,7 @@ func (m *Member) collectStatus(s sampleSink) {
 	}
 	s.add(prometheus.GaugeValue, "detcd_lag_seconds", status.Health.Lag.Seconds(),
 		"Time since this member was last known to have applied all committed entries.", nil)
-	s.boolGauge("detcd_files_astray", m.Astray() != nil,
+	s.boolGauge("detcd_files_astray", m.FilesMissing() != nil,
 		"1 if writes are rejected because data files were deleted or moved, else 0.")
 	s.boolGauge("detcd_snapshot_overdue", status.SnapshotOverdue,
 		"1 if the last Raft snapshot failed, so the WAL keeps growing, else 0.")
@@ -144,7 +146,7 @@ func (m *Member) collectStatus(s sampleSink) {
 	s.gauge("detcd_wal_unsynced_applied_entries", int64(status.Unsynced),
 		"Entries that this member has applied, and that are durable on a quorum but not yet in "+
 			"its own WAL. It grows with the latency of its disk.")
-	s.gauge("detcd_foreign_peers", m.countForeign(status.Foreign),
+	s.gauge("detcd_foreign_peers", m.countForeign(status.ForeignPeers),
 		"Number of peers that are rejected because they have a different history or cluster ID.")
 	// A member that has not caught up since its start may have missed a change of the series.
 	if series := status.Backup.History; series != "" && (m.Ready == nil || m.Ready()) {
@@ -154,7 +156,7 @@ func (m *Member) collectStatus(s sampleSink) {
 	}
 	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",
-			status.Backup.Unshipped.Seconds(),
+			status.Backup.PendingAge.Seconds(),
 			"Age of the oldest Raft entry not known to be backed up, or 0 if there is none.",
 			nil)
 		for cause, failing := range status.Backup.Causes() {
@@ -178,8 +180,8 @@ func (m *Member) countForeign(otherHistory []port.MemberID) int64 {
 }
 
 // addShadow adds the shadow metrics, unless the cluster was never a shadow.
-func (s sampleSink) addShadow(f node.FollowStatus) {
-	if f.Phase == statemachine.NoShadow {
+func (s sampleSink) addShadow(f shadow.Status) {
+	if f.Phase == logentry.NoShadow {
 		return
 	}
 	s.gauge("detcd_follow_phase", int64(f.Phase),
@@ -197,7 +199,7 @@ func (m *Member) collectState(s sampleSink) {
 	self, _ := v.Member(uint64(m.ID))
 	size, _ := v.Sizes()
 	_, authRevision := v.Auth()
-	s.boolGauge("detcd_backup_unconfigured", m.BackupUnset && v.Shipping().History != "",
+	s.boolGauge("detcd_backup_unconfigured", m.BackupUnset && v.BackupProgress().History != "",
 		"1 if the cluster has had continuous backups and this member has no --backup-to, else 0.")
 	s.boolGauge("etcd_server_is_learner", self.Learner, "Whether or not this member is a learner. 1 if is, 0 otherwise.")
 	s.gauge("etcd_server_quota_backend_bytes", m.Quota, "Current backend storage quota size in bytes.")
@@ -259,7 +261,7 @@ func (m *Member) collectResources(s sampleSink) {
 			"Memory usage that counts against the limit, excluding garbage.")
 	}
 	for dir, disk := range map[string]port.Disk{"data": m.Snapshots, "wal": m.Log} {
-		if free, err := disk.Room(); err == nil {
+		if free, err := disk.FreeSpace(); err == nil {
 			s.gauge("detcd_disk_free_bytes", free,
 				"Free space on the file system of the data or WAL directory.", "dir", dir)
 		}

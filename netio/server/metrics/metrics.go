@@ -14,7 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/detcd/detcd/netio/door/services"
+	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/node/port"
 )
 
@@ -88,8 +88,8 @@ func (m *Metrics) ObserveRoundTrip(peer port.MemberID, took time.Duration) {
 // TurnEnded is called at the end of each of the member's turns.
 func (m *Metrics) TurnEnded() { m.apply.turnEnded() }
 
-// EntryTimes implements services.Config.EntryTimes.
-func (m *Metrics) EntryTimes(index uint64) services.EntryTimes { return m.timeline.times(index) }
+// EntryTimes implements apiserver.ServicesConfig.EntryTimes.
+func (m *Metrics) EntryTimes(index uint64) apiserver.EntryTimes { return m.timeline.times(index) }
 
 // Damaged returns the number of corrupt files detected since startup.
 func (m *Metrics) Damaged() uint64 { return m.damaged.Load() }

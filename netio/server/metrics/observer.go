@@ -6,9 +6,9 @@ import (
 
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // slowApplyLogInterval is the minimum time between warnings about slow applies.
@@ -16,41 +16,41 @@ const slowApplyLogInterval = time.Second
 
 // observer counts the member's events, and logs leader changes and slow applies.
 type observer struct {
-	node.Observer
+	core.Observer
 	m      *Metrics
 	log    port.Logger
 	self   port.MemberID
 	leader port.MemberID // as of the last turn
 	// tracer, if not nil, records traced entries. trace belongs to the entry being applied.
 	tracer         *tracing.Tracer
-	trace          statemachine.TraceID
-	slowLogLimiter *logging.Rarely
+	trace          logentry.TraceID
+	slowLogLimiter *logging.RateLimiter
 }
 
 // Observer returns the member's observer. It forwards Damaged, and all events that it does not
 // measure, to next. tracer may be nil.
-func (m *Metrics) Observer(self port.MemberID, log port.Logger, tracer *tracing.Tracer, next node.Observer) node.Observer {
-	return &observer{Observer: next, m: m, log: log, self: self, tracer: tracer, slowLogLimiter: logging.NewRarely(slowApplyLogInterval)}
+func (m *Metrics) Observer(self port.MemberID, log port.Logger, tracer *tracing.Tracer, next core.Observer) core.Observer {
+	return &observer{Observer: next, m: m, log: log, self: self, tracer: tracer, slowLogLimiter: logging.NewRateLimiter(slowApplyLogInterval)}
 }
 
-// Writing implements node.Observer.
+// Writing implements core.Observer.
 func (o *observer) Writing(first, last uint64, durable bool) {
 	o.m.timeline.recordWrite(first, last, durable)
 }
 
-// Committed implements node.Observer.
-func (o *observer) Committed(e node.LogEntry) {
+// Committed implements core.Observer.
+func (o *observer) Committed(e core.LogEntry) {
 	o.m.apply.begin()
 	o.m.timeline.recordCommit(e.Index, o.m.apply.entryStart)
 	if o.tracer != nil {
-		o.trace = statemachine.TraceOf(e.Data)
+		o.trace = logentry.TraceOf(e.Data)
 	}
 }
 
-// Applied implements node.Observer.
-func (o *observer) Applied(s node.StateMark) {
+// Applied implements core.Observer.
+func (o *observer) Applied(s core.IndexedHash) {
 	took, slow := o.m.apply.end()
-	if o.trace != (statemachine.TraceID{}) {
+	if o.trace != (logentry.TraceID{}) {
 		times := o.m.timeline.times(s.Index)
 		o.tracer.Entry(o.trace, s.Index, times.Written, times.Durable, o.m.apply.entryStart, o.m.apply.entryStart.Add(took))
 	}
@@ -62,8 +62,8 @@ func (o *observer) Applied(s node.StateMark) {
 	}
 }
 
-// RoleChanged implements node.Observer.
-func (o *observer) RoleChanged(s node.Standing) {
+// RoleChanged implements core.Observer.
+func (o *observer) RoleChanged(s core.RaftState) {
 	if s.Leader == o.leader {
 		return
 	}
@@ -78,7 +78,7 @@ func (o *observer) RoleChanged(s node.Standing) {
 	o.leader = s.Leader
 }
 
-// SnapshotSent implements node.Observer.
+// SnapshotSent implements core.Observer.
 func (o *observer) SnapshotSent(follower port.MemberID, succeeded bool) {
 	if succeeded {
 		o.m.snapshotsSent.WithLabelValues(formatID(follower)).Inc()
@@ -87,7 +87,7 @@ func (o *observer) SnapshotSent(follower port.MemberID, succeeded bool) {
 	}
 }
 
-// Damaged implements node.Observer.
+// Damaged implements core.Observer.
 func (o *observer) Damaged(file string, offset int64, repaired bool) {
 	if repaired {
 		o.m.repaired.Add(1)

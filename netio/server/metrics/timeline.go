@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/detcd/detcd/netio/door/services"
+	"github.com/detcd/detcd/netio/apiserver"
 )
 
 // timeline records when the newest entries were written, durable and committed on this member, to
@@ -19,12 +19,12 @@ const timelineEntries = 1024
 
 type entryTimes struct {
 	index uint64
-	services.EntryTimes
+	apiserver.EntryTimes
 }
 
 func (t *timeline) slot(index uint64) *entryTimes { return &t.entries[index%timelineEntries] }
 
-// recordWrite is called when a WAL write begins, and again when it is durable: see node.Observer.
+// recordWrite is called when a WAL write begins, and again when it is durable: see core.Observer.
 func (t *timeline) recordWrite(first, last uint64, durable bool) {
 	now := time.Now()
 	first = max(first, last-min(last, timelineEntries-1)) // at most one ring's worth
@@ -34,7 +34,7 @@ func (t *timeline) recordWrite(first, last uint64, durable bool) {
 		switch e := t.slot(i); {
 		case e.index == i && !e.Committed.IsZero(): // no request has waited for this write
 		case !durable:
-			*e = entryTimes{index: i, EntryTimes: services.EntryTimes{Written: now}}
+			*e = entryTimes{index: i, EntryTimes: apiserver.EntryTimes{Written: now}}
 		case e.index == i:
 			e.Durable = now
 		}
@@ -47,19 +47,19 @@ func (t *timeline) recordCommit(index uint64, now time.Time) {
 	defer t.mu.Unlock()
 	e := t.slot(index)
 	if e.index < index { // its write has not begun
-		*e = entryTimes{index: index, EntryTimes: services.EntryTimes{Written: now}}
+		*e = entryTimes{index: index, EntryTimes: apiserver.EntryTimes{Written: now}}
 	}
 	if e.index == index {
 		e.Committed = now
 	}
 }
 
-// times implements services.Config.EntryTimes.
-func (t *timeline) times(index uint64) services.EntryTimes {
+// times implements apiserver.ServicesConfig.EntryTimes.
+func (t *timeline) times(index uint64) apiserver.EntryTimes {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.slot(index); e.index == index && !e.Committed.IsZero() {
 		return e.EntryTimes
 	}
-	return services.EntryTimes{}
+	return apiserver.EntryTimes{}
 }

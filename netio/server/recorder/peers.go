@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/inspectpb"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Path is the peer endpoint at which members fetch each other's time series. A browser cannot do so
@@ -47,8 +47,8 @@ func (r *Recorder) Numbers() *inspectpb.Numbers {
 	}
 }
 
-// Others returns the time series of the peers that respond. It implements call.Recorder.
-func (r *Recorder) Others() []*inspectpb.Numbers {
+// PeerNumbers returns the time series of the peers that respond. It implements call.Recorder.
+func (r *Recorder) PeerNumbers() []*inspectpb.Numbers {
 	r.peers.mu.Lock()
 	defer r.peers.mu.Unlock()
 	if time.Since(r.peers.fetchedAt) < peerCacheTTL {
@@ -73,13 +73,13 @@ func (r *Recorder) Others() []*inspectpb.Numbers {
 }
 
 // fetchPeerSeries returns a peer's time series, or nil if the peer is down, slow or too old.
-func (r *Recorder) fetchPeerSeries(ctx context.Context, m *statemachine.MemberInfo) *inspectpb.Numbers {
+func (r *Recorder) fetchPeerSeries(ctx context.Context, m *logentry.MemberInfo) *inspectpb.Numbers {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+Path, nil)
 	if err != nil {
 		return nil
 	}
 	for _, url := range m.PeerURLs {
-		resp, err := r.source.AskForPage(url, req)
+		resp, err := r.source.PeerRoundTrip(url, req)
 		if err != nil {
 			continue
 		}

@@ -10,9 +10,11 @@ import (
 
 	"github.com/detcd/detcd/netio/verdict"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/health"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Thresholds for problems. `go test ./netio/server/recorder -rewrite` copies them to the alerts in
@@ -48,7 +50,7 @@ type diagnosis struct {
 	exemptBytes int64
 	// turnDuration is how long the current turn of the event loop has run.
 	turnDuration time.Duration
-	// filesMissing is set if the member's files are out of place (disk.ErrAstray).
+	// filesMissing is set if the member's files are out of place (disk.ErrFilesMissing).
 	filesMissing bool
 	damagedFiles uint64
 	// certExpiries is keyed by port name.
@@ -80,7 +82,7 @@ func (r *Recorder) newDiagnosis(points []point, members []*inspectpb.Peer) *diag
 		exemptBytes:    stored - v.QuotaBytes(),
 		now:            time.Now(), status: r.source.Driver.Status(), members: members,
 		alarms: v.Alarms(), points: points,
-		filesMissing: r.source.Astray() != nil, damagedFiles: r.source.Metrics.Damaged(), certExpiries: r.source.Certificates(),
+		filesMissing: r.source.FilesMissing() != nil, damagedFiles: r.source.Metrics.Damaged(), certExpiries: r.source.Certificates(),
 		maxConnections: r.source.Descriptors.MaxClients, manualDisarm: r.source.Config.KeepAlarms,
 		turnDuration: r.source.Turns.currentDuration(time.Now()), starting: r.source.Starting != nil && r.source.Starting(),
 	}
@@ -123,7 +125,7 @@ func (d *diagnosis) addWarning(advice, format string, args ...any) {
 // checkHistory comes first, as a different cluster history explains other problems, such as a
 // missing leader.
 func (d *diagnosis) checkHistory() {
-	for _, id := range d.status.Foreign {
+	for _, id := range d.status.ForeignPeers {
 		d.found = append(d.found, verdict.OtherHistory(d.memberName(uint64(id))))
 	}
 	for _, m := range d.members {
@@ -171,7 +173,7 @@ func (d *diagnosis) checkCluster() {
 			continue // it must not be started, or waited for
 		}
 		// A member of another cluster history never catches up. checkHistory reports it.
-		if m.GetPending() && !slices.Contains(d.status.Foreign, port.MemberID(m.GetId())) {
+		if m.GetPending() && !slices.Contains(d.status.ForeignPeers, port.MemberID(m.GetId())) {
 			d.addWarning("It counts once it has started and caught up with the leader. If it was added by "+
 				"mistake, remove it.",
 				"%s is a pending voter, and does not count towards the quorum.", d.memberName(m.GetId()))
@@ -219,7 +221,7 @@ func (d *diagnosis) leaderless() bool { return d.status.Leader == 0 && !d.status
 const slowDiskAdvice = "Check the disk and competing I/O. Put the WAL on a dedicated or faster disk " +
 	"(--wal-dir)."
 
-var healthAdvice = map[node.HealthCause]string{
+var healthAdvice = map[health.Cause]string{
 	node.NoQuorum:    "Check that the other members are running, and the network between them.",
 	node.WALStalled:  slowDiskAdvice,
 	node.DiskFull:    "Free up what its log names, or compact. If it stays full, replace the member.",
@@ -343,7 +345,7 @@ func formatDaysLeft(remaining time.Duration) string {
 }
 
 func (d *diagnosis) checkClients() {
-	if i := slices.IndexFunc(d.status.Waiting, func(w node.Waiting) bool { return w.Overloaded() }); i >= 0 {
+	if i := slices.IndexFunc(d.status.Waiting, func(w request.Waiting) bool { return w.Overloaded() }); i >= 0 {
 		client := ""
 		if d.includeNames {
 			client = ": " + d.status.Waiting[i].String()
@@ -360,7 +362,7 @@ func (d *diagnosis) checkClients() {
 
 func (d *diagnosis) checkBackups() {
 	b := d.status.Backup
-	if b.Unshipped > maxBackupLag { // same text on all members, so top shows it once
+	if b.PendingAge > maxBackupLag { // same text on all members, so top shows it once
 		d.addUrgent("Writes are not affected. For the cause, see `detcdctl top --cluster` or the "+
 			"leader's server log. All members need the same --backup-to.",
 			"Continuous backup is more than %.0f minutes behind.", maxBackupLag.Minutes())
@@ -391,7 +393,7 @@ func (d *diagnosis) checkShadow() {
 	case f.Phase.Promoting():
 		d.addWarning("`detcdctl follow status` shows the pending step.",
 			"This shadow is being promoted, and its source may reject writes.")
-	case f.Phase == statemachine.Copying:
+	case f.Phase == logentry.Copying:
 		d.addWarning("`detcdctl follow status` shows the progress and any errors.",
 			"This shadow is still copying its source, and serves no keys.")
 	case f.Behind > maxShadowLag:

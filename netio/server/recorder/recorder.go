@@ -11,14 +11,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/detcd/detcd/netio/build"
+	"github.com/detcd/detcd/internal/build"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/netio/server/metrics"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/health"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
 )
@@ -36,8 +37,8 @@ type Source struct {
 	// Starting reports whether the member has yet to join its cluster. Nil means that it has
 	// joined.
 	Starting func() bool
-	// AskForPage sends a request to the member at a peer URL.
-	AskForPage func(url string, r *http.Request) (*http.Response, error)
+	// PeerRoundTrip sends a request to the member at a peer URL.
+	PeerRoundTrip func(url string, r *http.Request) (*http.Response, error)
 }
 
 // Recorder records one member's metrics.
@@ -80,8 +81,8 @@ type point struct {
 	values     [seriesCount]float32
 }
 
-// Note records a point. Call it once per Interval.
-func (r *Recorder) Note() {
+// RecordPoint records a point. Call it once per Interval.
+func (r *Recorder) RecordPoint() {
 	r.sampleMu.Lock()
 	current := r.takeSample()
 	r.sampleMu.Unlock()
@@ -227,7 +228,7 @@ const turnTimeout = 200 * time.Millisecond
 // peerProgress is what only the event loop knows of the peers.
 type peerProgress struct {
 	matches map[port.MemberID]uint64
-	health  map[port.MemberID]node.HealthCause
+	health  map[port.MemberID]health.Cause
 }
 
 // peerProgress returns empty maps if the event loop does not respond.
@@ -235,7 +236,7 @@ func (r *Recorder) peerProgress() peerProgress {
 	result := make(chan peerProgress, 1)
 	queued := r.source.Driver.Turn(func(m call.Replica) {
 		if m, ok := m.(*node.Member); ok {
-			result <- peerProgress{m.Matches(), m.PeerHealth()}
+			result <- peerProgress{m.MatchIndexes(), m.PeerHealth()}
 		}
 	})
 	if !queued {

@@ -20,9 +20,12 @@ import (
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/node/request"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // An hour is kept, and no more; a question gets the part that it asks for.
@@ -64,7 +67,7 @@ func well(now time.Time) *diagnosis {
 	p.values[memoryBytes], p.values[memoryLimit], p.values[syncP99] = 1<<20, float32(noValue), float32(noValue)
 	return &diagnosis{
 		now: now, points: []point{p}, maxConnections: 1000, certExpiries: map[string]time.Time{"client": now.Add(365 * 24 * time.Hour)},
-		status:  node.Status{ID: 1, Standing: node.Standing{Leader: 1}, Committed: 50_000},
+		status:  node.Status{ID: 1, RaftState: core.RaftState{Leader: 1}, Committed: 50_000},
 		members: []*inspectpb.Peer{{Id: 1, Name: "m1", Reached: true, Match: 50_000}, {Id: 2, Name: "m2", Reached: true, Match: 49_999}},
 	}
 }
@@ -100,11 +103,11 @@ func TestProblems(t *testing.T) {
 		change func(*diagnosis)
 	}{
 		{"No leader: writes", true, func(c *diagnosis) { c.status.Leader = 0 }},
-		{"stopped serving", true, func(c *diagnosis) { c.status.Failed = node.ErrDiffers }},
+		{"stopped serving", true, func(c *diagnosis) { c.status.Failed = integrity.ErrDiffers }},
 		{"Member m2 is unreachable", false, func(c *diagnosis) { c.members[1].Reached = false }},
 		{"Member m2 is a pending voter", false, func(c *diagnosis) { c.members[1].Pending = true }},
 		{"Member m2 has a different history", true, func(c *diagnosis) {
-			c.status.Foreign = []port.MemberID{2}
+			c.status.ForeignPeers = []port.MemberID{2}
 			c.members[1].Pending = true
 		}},
 		{"Member m2 belongs to a different cluster", true, func(c *diagnosis) {
@@ -140,12 +143,12 @@ func TestProblems(t *testing.T) {
 		{"blocked for 12 s", true, func(c *diagnosis) { c.turnDuration = 12 * time.Second }},
 		{"for members has expired", true, func(c *diagnosis) { c.certExpiries["peer"] = now.Add(-time.Minute) }},
 		{"throttled: 40 requests from app are queued", false, func(c *diagnosis) {
-			c.status.Waiting, c.includeNames = []node.Waiting{{Client: "app", Requests: 40,
+			c.status.Waiting, c.includeNames = []request.Waiting{{Client: "app", Requests: 40,
 				Oldest: time.Second}}, true
 		}},
-		{"is being throttled.", false, func(c *diagnosis) { c.status.Waiting = []node.Waiting{{Client: "app", Refused: 1}} }},
+		{"is being throttled.", false, func(c *diagnosis) { c.status.Waiting = []request.Waiting{{Client: "app", Refused: 1}} }},
 		{"5 minutes behind", true, func(c *diagnosis) {
-			c.status.Backup.Unshipped = 6 * time.Minute
+			c.status.Backup.PendingAge = 6 * time.Minute
 		}},
 		{"this member can't upload to s3://b.", false, func(c *diagnosis) {
 			c.status.Backup.Problem, c.includeNames = "can't upload to s3://b", true
@@ -154,8 +157,8 @@ func TestProblems(t *testing.T) {
 			c.status.Backup.Problem = "can't upload to s3://b"
 		}},
 		{"has stopped following", true, func(c *diagnosis) { c.status.Follow.Stopped = true }},
-		{"is being promoted", false, func(c *diagnosis) { c.status.Follow.Phase = statemachine.Frozen }},
-		{"is still copying", false, func(c *diagnosis) { c.status.Follow.Phase = statemachine.Copying }},
+		{"is being promoted", false, func(c *diagnosis) { c.status.Follow.Phase = logentry.Frozen }},
+		{"is still copying", false, func(c *diagnosis) { c.status.Follow.Phase = logentry.Copying }},
 		{"lag may exceed 60 seconds", true, func(c *diagnosis) {
 			c.status.Follow.Behind = time.Hour
 		}},

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/netio/build"
-	"github.com/detcd/detcd/netio/harmless"
+	"github.com/detcd/detcd/internal/build"
+	"github.com/detcd/detcd/internal/redact"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -41,7 +41,7 @@ func (r *Recorder) Report() *inspectpb.ReportResponse {
 	metrics, _ := r.source.Metrics.Registry.Gather() // unreadable metrics are omitted
 	return &inspectpb.ReportResponse{
 		About: about, Settings: redactedSettings("", reflect.ValueOf(*r.source.Config)), Problems: r.newDiagnosis(points, members).problems(),
-		Log: r.source.Lines.Last(), Metrics: harmless.Metrics(metrics), Turns: r.source.Turns.lines(time.Now()),
+		Log: r.source.Lines.Last(), Metrics: redact.Metrics(metrics), Turns: r.source.Turns.lines(time.Now()),
 		Flags: flags,
 	}
 }

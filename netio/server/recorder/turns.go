@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/driver"
+	"github.com/detcd/detcd/node"
 )
 
 const (
@@ -106,7 +107,7 @@ func (t *Turns) TurnBegins(start time.Time, late time.Duration, load driver.Load
 }
 
 // TurnEnded implements driver.Observer.
-func (t *Turns) TurnEnded(took time.Duration, timers int, s *driver.Status) {
+func (t *Turns) TurnEnded(took time.Duration, timers int, s *node.Status) {
 	t.mu.Lock()
 	turn := &t.current
 	turn.took = took

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/netio/driver"
+	"github.com/detcd/detcd/node"
 )
 
 // loop is an event loop whose time is made up.
 type loop struct {
 	Turns
 	now    time.Time
-	status driver.Status
+	status node.Status
 }
 
 func newLoop() *loop { return &loop{now: time.Date(2000, 1, 1, 12, 0, 0, 0, time.UTC)} }

@@ -1,6 +1,6 @@
 // Package secrets creates password hashes, auth tokens and their signing keys. It supplies the
-// randomness, files and clock that the deterministic packages node/call and node/token cannot use.
-// It is safe for concurrent use.
+// randomness, files and clock that the deterministic packages node/api/call and node/api/token
+// cannot use. It is safe for concurrent use.
 package secrets
 
 import (
@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/node/call"
+	"github.com/detcd/detcd/node/api/call"
 )
 
 // Passwords hashes passwords with bcrypt. That takes about 50 ms of CPU at the default cost, so
@@ -80,7 +80,7 @@ func (p *Passwords) dummyHash(hash []byte) []byte {
 
 // Matches implements call.Secrets.
 func (p *Passwords) Matches(hash []byte, password string) bool {
-	if p.Knows(hash, password) {
+	if p.IsCached(hash, password) {
 		return true
 	}
 	if bcrypt.CompareHashAndPassword(hash, []byte(password)) != nil {
@@ -102,8 +102,8 @@ func (p *Passwords) digest(password string) (digest [sha256.Size]byte) {
 	return digest
 }
 
-// Knows reports whether the password is cached as correct for hash. It implements call.Secrets.
-func (p *Passwords) Knows(hash []byte, password string) bool {
+// IsCached reports whether the password is cached as correct for hash. It implements call.Secrets.
+func (p *Passwords) IsCached(hash []byte, password string) bool {
 	digest := p.digest(password)
 	p.mu.Lock()
 	cached, ok := p.verified[string(hash)]

@@ -67,10 +67,10 @@ func TestPasswords_KnowWhatWasRight(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Knows(hash, "right") || !s.Matches(hash, "right") || !s.Knows(hash, "right") {
+	if s.IsCached(hash, "right") || !s.Matches(hash, "right") || !s.IsCached(hash, "right") {
 		t.Error("a password is known exactly when it has matched")
 	}
-	if s.Matches(hash, "wrong") || s.Knows(hash, "wrong") {
+	if s.Matches(hash, "wrong") || s.IsCached(hash, "wrong") {
 		t.Error("a wrong password")
 	}
 }

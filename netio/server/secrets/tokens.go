@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/node/call"
-	"github.com/detcd/detcd/node/token"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/token"
 )
 
 // ErrAuthOptions is etcd's error for an invalid --auth-token.

@@ -16,16 +16,16 @@ type Message struct {
 	Formats *port.Formats
 }
 
-// Stations are members 1 to n of the network under test, before any SetPeers.
-type Stations struct {
+// Endpoints are members 1 to n of the network under test, before any SetPeers.
+type Endpoints struct {
 	// Networks holds the members' ports, in order.
 	Networks []port.Network
 	// URLs returns a member's peer URLs.
 	URLs func(id port.MemberID) []string
 	// Arrived returns the messages and handshakes that a member has received, in order.
 	Arrived func(id port.MemberID) []Message
-	// Noise turns frequent bit flips in transit on or off.
-	Noise func(on bool)
+	// SetBitFlips turns frequent bit flips in transit on or off.
+	SetBitFlips func(on bool)
 	// Advance advances time a little.
 	Advance func()
 }
@@ -35,10 +35,10 @@ const maxAttempts = 10000
 
 // TestNetwork tests the contract of port.Network. join returns n members on a network that
 // eventually delivers a message that is resent.
-func TestNetwork(t *testing.T, newNetwork func(t *testing.T, n int) Stations) {
+func TestNetwork(t *testing.T, newNetwork func(t *testing.T, n int) Endpoints) {
 	for _, c := range []struct {
 		name string
-		run  func(t *testing.T, s Stations)
+		run  func(t *testing.T, s Endpoints)
 	}{
 		{"MessagesArriveAsSent", messagesArrive},
 		{"CorruptedMessagesAreDropped", corruptedIsDropped},
@@ -53,7 +53,7 @@ func TestNetwork(t *testing.T, newNetwork func(t *testing.T, n int) Stations) {
 }
 
 // setPeers passes the member list to the members in to.
-func (s Stations) setPeers(members []port.MemberID, to ...port.MemberID) {
+func (s Endpoints) setPeers(members []port.MemberID, to ...port.MemberID) {
 	var peers []port.Peer
 	for _, id := range members {
 		peers = append(peers, port.Peer{ID: id, URLs: s.URLs(id)})
@@ -64,7 +64,7 @@ func (s Stations) setPeers(members []port.MemberID, to ...port.MemberID) {
 }
 
 // arrived reports whether a member has received a payload from another.
-func (s Stations) arrived(from, to port.MemberID, payload []byte) bool {
+func (s Endpoints) arrived(from, to port.MemberID, payload []byte) bool {
 	for _, m := range s.Arrived(to) {
 		if m.From == from && m.Formats == nil && bytes.Equal(m.Payload, payload) {
 			return true
@@ -74,7 +74,7 @@ func (s Stations) arrived(from, to port.MemberID, payload []byte) bool {
 }
 
 // sendUntilReceived resends the payload until it arrives.
-func (s Stations) sendUntilReceived(t *testing.T, from, to port.MemberID, class port.Class, payload []byte) {
+func (s Endpoints) sendUntilReceived(t *testing.T, from, to port.MemberID, class port.Class, payload []byte) {
 	t.Helper()
 	for range maxAttempts {
 		s.Networks[from-1].Send(to, class, bytes.Clone(payload))
@@ -88,7 +88,7 @@ func (s Stations) sendUntilReceived(t *testing.T, from, to port.MemberID, class 
 
 var allMembers = []port.MemberID{1, 2, 3}
 
-func messagesArrive(t *testing.T, s Stations) {
+func messagesArrive(t *testing.T, s Endpoints) {
 	s.setPeers(allMembers, allMembers...)
 	sent := map[string]bool{}
 	for _, from := range allMembers {
@@ -119,18 +119,18 @@ func messagesArrive(t *testing.T, s Stations) {
 
 // corruptedIsDropped checks that no corrupted message is delivered, and that delivery resumes after
 // the bit flips end.
-func corruptedIsDropped(t *testing.T, s Stations) {
+func corruptedIsDropped(t *testing.T, s Endpoints) {
 	s.setPeers(allMembers, allMembers...)
 	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("before"))
 	sent := map[string]bool{"before": true, "after": true}
-	s.Noise(true)
+	s.SetBitFlips(true)
 	for i := range 300 {
 		payload := append(fmt.Appendf(nil, "message %d ", i), bytes.Repeat([]byte{byte(i)}, 1000)...)
 		sent[string(payload)] = true
 		s.Networks[0].Send(2, port.Class(i%3), payload)
 		s.Advance()
 	}
-	s.Noise(false)
+	s.SetBitFlips(false)
 	s.sendUntilReceived(t, 1, 2, port.Normal, []byte("after"))
 	for _, m := range s.Arrived(2) {
 		if m.Formats == nil && !sent[string(m.Payload)] {
@@ -139,7 +139,7 @@ func corruptedIsDropped(t *testing.T, s Stations) {
 	}
 }
 
-func unknownIsLost(t *testing.T, s Stations) {
+func unknownIsLost(t *testing.T, s Endpoints) {
 	s.setPeers(allMembers, allMembers...)
 	s.Networks[0].Send(99, port.Normal, []byte("to nobody"))
 	s.Networks[0].Send(0, port.Normal, []byte("to nobody"))
@@ -153,7 +153,7 @@ func unknownIsLost(t *testing.T, s Stations) {
 	}
 }
 
-func nothingBeforeSetPeers(t *testing.T, s Stations) {
+func nothingBeforeSetPeers(t *testing.T, s Endpoints) {
 	s.setPeers(allMembers, 1, 3)
 	for range 20 {
 		s.Networks[0].Send(2, port.Urgent, []byte("early"))
@@ -168,7 +168,7 @@ func nothingBeforeSetPeers(t *testing.T, s Stations) {
 }
 
 // unlistedIsAccepted checks that member 1, which lists only member 2, accepts member 3.
-func unlistedIsAccepted(t *testing.T, s Stations) {
+func unlistedIsAccepted(t *testing.T, s Endpoints) {
 	s.setPeers([]port.MemberID{1, 2}, 1)
 	s.setPeers(allMembers, 2, 3)
 	s.sendUntilReceived(t, 3, 1, port.Normal, []byte("question"))
@@ -180,7 +180,7 @@ func unlistedIsAccepted(t *testing.T, s Stations) {
 
 // removedIsCutOff marks member 3 as removed on member 1 only. They exchange no messages, but both
 // still reach member 2.
-func removedIsCutOff(t *testing.T, s Stations) {
+func removedIsCutOff(t *testing.T, s Endpoints) {
 	s.setPeers(allMembers, allMembers...)
 	s.sendUntilReceived(t, 1, 3, port.Normal, []byte("before"))
 	s.sendUntilReceived(t, 3, 1, port.Normal, []byte("before"))
@@ -216,7 +216,7 @@ var (
 
 // outdatedIsCutOff upgrades member 1 to a format version that member 3 cannot read. They exchange
 // no messages until 3 is upgraded, but both still reach member 2.
-func outdatedIsCutOff(t *testing.T, s Stations) {
+func outdatedIsCutOff(t *testing.T, s Endpoints) {
 	for i, f := range formats {
 		s.Networks[i].SetFormats(f)
 	}
@@ -254,7 +254,7 @@ func outdatedIsCutOff(t *testing.T, s Stations) {
 }
 
 // checkHandshake checks the last handshake that a member received before a payload.
-func (s Stations) checkHandshake(t *testing.T, from, to port.MemberID, payload []byte, want port.Formats) {
+func (s Endpoints) checkHandshake(t *testing.T, from, to port.MemberID, payload []byte, want port.Formats) {
 	t.Helper()
 	var got *port.Formats
 	for _, m := range s.Arrived(to) {
@@ -272,7 +272,7 @@ func (s Stations) checkHandshake(t *testing.T, from, to port.MemberID, payload [
 }
 
 // awaitHandshake advances time until a member has received a handshake.
-func (s Stations) awaitHandshake(t *testing.T, from, to port.MemberID, want port.Formats) {
+func (s Endpoints) awaitHandshake(t *testing.T, from, to port.MemberID, want port.Formats) {
 	t.Helper()
 	for range maxAttempts {
 		for _, m := range s.Arrived(to) {

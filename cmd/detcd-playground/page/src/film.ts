@@ -1,4 +1,4 @@
-// A run's recording, as package sim/film defines it, and its state at any time. Times are simulated
+// A run's recording, as package sim/playground/recording defines it, and its state at any time. Times are simulated
 // microseconds.
 
 export const second = 1_000_000

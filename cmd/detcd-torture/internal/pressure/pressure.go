@@ -22,7 +22,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/cmd/detcd-torture/cluster"
-	"github.com/detcd/detcd/netio/processtest"
+	"github.com/detcd/detcd/internal/e2e/processtest"
 )
 
 const (

@@ -1,4 +1,4 @@
-// Tests the web UI in a browser. TestUI_InABrowser (netio/e2e) starts it, with the addresses and
+// Tests the web UI in a browser. TestUI_InABrowser (internal/e2e) starts it, with the addresses and
 // users in its first argument, and executes the requests that it prints on stdout.
 // DETCD_UI_STEPS=TEXT runs only the steps with that text in their names.
 import { mkdirSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// Waits until each page shows its verdict. TestDisplays (netio/e2e) passes the browser and the pages.
+// Waits until each page shows its verdict. TestDisplays (internal/e2e) passes the browser and the pages.
 import { launch } from './launch.mjs';
 
 const browser = await launch(process.argv[2]);

@@ -1,0 +1,144 @@
+package runbook_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/detcd/detcd/internal/e2e/runbook"
+	"github.com/detcd/detcd/internal/testutil/suite"
+)
+
+const historiesRunbook = "disaster-recovery.md#members-have-different-histories"
+
+// bootstrapAgain wipes all members but the first, which is down while they bootstrap an empty
+// cluster. That gets a later Raft log than the survivor's. The writer stays paused.
+func bootstrapAgain(s *runbook.Site, c runbook.Cluster) {
+	s.Writer.Pause()
+	c[0].Machine.Sh("detcdctl --endpoints=https://127.0.0.1:2379 get any") // it has all writes
+	c.Kill()
+	wiped := c[1:]
+	for _, v := range wiped {
+		v.Machine.Sh("rm -r /var/lib/detcd")
+	}
+	for range 3 { // each start raises the term
+		wiped.Kill()
+		wiped.Start()
+	}
+	c[1].Machine.Sh("detcdctl --endpoints=https://127.0.0.1:2379 put stray write")
+}
+
+// awaitSplit waits until top, at this member alone, reports a different history.
+func awaitSplit(s *runbook.Site, v *runbook.Service) {
+	s.T.Helper()
+	s.Eventually("top reports the split", func() error {
+		output, _ := v.Machine.Try("detcdctl --endpoints=https://127.0.0.1:2379 top")
+		if !strings.Contains(output, "Split: ") || !strings.Contains(output, historiesRunbook) {
+			return fmt.Errorf("at %v it prints:\n%s", v, output)
+		}
+		return nil
+	})
+	awaitLogged(s, v, historiesRunbook)
+}
+
+// expectSides checks that the outputs of verify set the first member apart from the other two.
+func expectSides(s *runbook.Site, first, second, third string) {
+	s.T.Helper()
+	history := regexp.MustCompile(`History: .+`).FindString
+	if history(first) == "" || history(first) == history(second) ||
+		history(second) != history(third) {
+		s.T.Fatalf("verify does not tell the sides apart:\n%s\n%s\n%s", first, second, third)
+	}
+}
+
+func TestDifferentHistories_KeepTheSurvivor(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, m := bootstrapDetcd(s, "ETCD_REPAIR_FROM_PEERS=true")
+		bootstrapAgain(s, c)
+		m[0].Sh("systemctl start --no-block detcd")
+		for _, v := range c {
+			awaitSplit(s, v)
+		}
+
+		r := s.Open(historiesRunbook)
+		r.Step(1).On(m...)
+		check := r.Step(2)
+		expectSides(s, check.On(m[0]), check.On(m[1]), check.On(m[2]))
+		s.Writer.Resume()
+		r.Step(3).Do(func() { recoverFromQuorumLoss(s, m, interrupted) })
+
+		m[0].Sh(`test -z "$(detcdctl get stray)"`)
+		m[1].Sh("detcdutl verify --data-dir /var/lib/detcd/set-aside-1 | grep ' 1 keys'")
+	})
+}
+
+// --repair-from-peers must not trade what is left of the data for the empty cluster's.
+func TestDifferentHistories_SalvageTheDamagedSurvivor(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		c, m := bootstrapDetcd(s, "ETCD_REPAIR_FROM_PEERS=true")
+		s.Writer.Pause() // so that no write of the writer follows the damage
+		const put = "detcdctl --endpoints=https://127.0.0.1:2379 put "
+		m[0].Sh(put + "before x; " + put + "marker to-be-damaged; " + put + "after x")
+		bootstrapAgain(s, c)
+		m[0].Sh("sed -i s/to-be-damaged/it-is-damaged/ /var/lib/detcd/member/wal/*.seg")
+
+		const checksums = "cd /var/lib/detcd; ls; cksum member/wal/* member/snapshot/*; cd"
+		before := m[0].Sh(checksums)
+		r := openAfterRefusal(s, c[0], historiesRunbook)
+		awaitLogged(s, c[0], "its data may be the last copy")
+		if after := m[0].Sh(checksums); after != before {
+			s.T.Fatalf("the refused repair has changed the files from\n%s\nto\n%s", before, after)
+		}
+
+		r.Step(1).On(m...)
+		check := r.Step(2)
+		damaged := check.Fails(m[0])
+		if !strings.Contains(damaged, "DAMAGED") || strings.Contains(damaged, "State:") {
+			s.T.Fatalf("verify does not print what the runbook says:\n%s", damaged)
+		}
+		expectSides(s, damaged, check.On(m[1]), check.On(m[2]))
+		r.Step(3).Do(func() { salvage(s, s.Open(salvageRunbook), m, interrupted) })
+	})
+}
+
+// One member alone is restored, with the running cluster's token.
+func TestDifferentHistories_KeepTheMajority(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(s *runbook.Site) {
+		c, m := bootstrapDetcd(s)
+		m[0].Sh(`detcdctl --endpoints=https://127.0.0.1:2379 snapshot save backup
+			systemctl stop detcd
+			rm -r /var/lib/detcd
+			. /etc/default/detcd
+			detcdutl snapshot restore backup --data-dir /var/lib/detcd --name m1 \
+				--initial-cluster $ETCD_INITIAL_CLUSTER \
+				--initial-advertise-peer-urls $ETCD_INITIAL_ADVERTISE_PEER_URLS
+			systemctl start --no-block detcd`)
+		awaitLogged(s, c[0], historiesRunbook)
+		s.Writer.Await(20)
+
+		r := s.Open(historiesRunbook)
+		r.Step(1).On(m...)
+		check := r.Step(2)
+		expectSides(s, check.On(m[0]), check.On(m[1]), check.On(m[2]))
+		r.Step(3).Do(func() {
+			keep := s.Open("disaster-recovery.md#keep-the-majoritys-history")
+			keep.Step(1).On(m[1], m[2])
+			keep.Step(2).On(m[0])
+			keep.Step(3).Do(func() { repair(s, m[0]) })
+		})
+	})
+}
+
+func repair(s *runbook.Site, m *runbook.Machine) {
+	r := s.Open("disaster-recovery.md#replace-a-member")
+	r.Step(1).On(m)
+	r.Step(2).Until(m)
+	r.Step(3).On(m)
+}

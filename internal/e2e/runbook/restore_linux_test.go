@@ -1,0 +1,244 @@
+package runbook_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/e2e/runbook"
+	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/bucket/buckettest"
+)
+
+var spanEnd = regexp.MustCompile(`(?s).*Series (\w+):.* to +revision (\d+) \(entry `)
+
+// lastUpload parses the last history in the output of `backup list`.
+func lastUpload(listing string) (history string, revision int64) {
+	found := spanEnd.FindStringSubmatch(listing)
+	if found == nil {
+		return "", 0
+	}
+	revision, _ = strconv.ParseInt(found[2], 10, 64) // digits
+	return found[1], revision
+}
+
+// startBucket serves the bucket of the docs to the first three machines.
+func startBucket(s *runbook.Site) *buckettest.Proxy {
+	return useBucket(s, buckettest.Start(s.T))
+}
+
+func useBucket(s *runbook.Site, s3 *buckettest.Server) *buckettest.Proxy {
+	proxy := buckettest.NewProxy(s.T, s3)
+	for _, machine := range s.Machines(1, 2, 3) {
+		for _, variable := range proxy.Env {
+			name, value, _ := strings.Cut(variable, "=")
+			if value != "" { // machines inherit none, and the AWS CLI rejects an empty profile
+				machine.Setenv(name, value)
+			}
+		}
+	}
+	return proxy
+}
+
+func enableBackups(s *runbook.Site, m []*runbook.Machine) {
+	r := s.Open("backup-restore.md#enable-continuous-backup")
+	r.Step(1).On(m...)
+	for _, machine := range m {
+		r.Step(2).On(machine)
+	}
+	r.Step(3).Until(m[0])
+}
+
+// awaitUpload waits until some new writes are in the bucket, and returns their revision.
+func awaitUpload(s *runbook.Site) int64 {
+	s.Writer.Await(20)
+	written := s.Writer.Revision()
+	s.Eventually("the writes are uploaded", func() error {
+		listing := s.Machine(1).Sh("sleep 1; detcdutl backup list s3://backups/prod")
+		if _, revision := lastUpload(listing); revision < written {
+			return fmt.Errorf("revision %d is not in:\n%s", written, listing)
+		}
+		return nil
+	})
+	return written
+}
+
+func verifyBackups(s *runbook.Site, m *runbook.Machine) {
+	r := s.Open("backup-restore.md#verify-backups")
+	r.Step(1).On(m)
+	r.Step(2).On(m)
+}
+
+func TestRestoreFromBucket(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		proxy := startBucket(s)
+		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod")
+		uploaded := awaitUpload(s)
+		verifyBackups(s, m[0])
+		c.Kill()
+		for _, lost := range m[1:] { // the first machine keeps its old data
+			lost.Sh("mv /var/lib/detcd /tmp/lost")
+		}
+		if !interrupted {
+			proxy = nil
+		}
+		restoreFromBucket(s, m, uploaded, proxy)
+	})
+}
+
+// restoreFromBucket follows that runbook. With a proxy, it stalls and kills the first download.
+func restoreFromBucket(
+	s *runbook.Site, m []*runbook.Machine, uploaded int64, proxy *buckettest.Proxy,
+) {
+	r := s.Open("backup-restore.md#restore-from-a-bucket")
+	r.Step(1).On(m...)
+	s.Writer.Pause()
+	logged := regexp.MustCompile(`"series":"(\w+)"`).FindAllStringSubmatch(r.Step(2).On(m[0]), -1)
+	series := logged[len(logged)-1][1] // the latest line
+	_, revision := lastUpload(m[0].Sh("detcdutl backup list s3://backups/prod --series " + series))
+	s.Writer.MayLoseAfter(max(revision, uploaded))
+	r.Fill("ID", series)
+	r.Step(3).On(m...)
+	if proxy != nil {
+		proxy.SetFaults(func(_ int, request *http.Request) buckettest.Fault {
+			if strings.Contains(request.URL.Path, "/log/") {
+				return buckettest.SlowDown
+			}
+			return buckettest.None
+		})
+		job := r.Step(4).Start(m[0])
+		job.Await("Retrying: ")
+		job.Kill()
+		proxy.SetFaults(nil)
+		r.Step(3).On(m[0])
+	}
+	finishRestore(s, r, m, false)
+}
+
+// finishRestore runs the steps that both kinds of restore share, from the first machine's on.
+func finishRestore(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrupted bool) {
+	seen := s.Writer.Revision()
+	output := r.Step(4).On(m[0])
+	r.Fill("FLAGS", regexp.MustCompile(`in parallel, use: (.*)`).FindStringSubmatch(output)[1])
+	if interrupted {
+		r.Step(5).InterruptAfter(1, m[1])
+		r.Step(3).On(m[:2]...)
+		r.Step(5).On(m[0])
+	}
+	r.Step(5).On(m[1:]...)
+	r.Step(6).On(m...)
+	r.Step(7).Do(func() { checkData(s, output) })
+	wantReload(s, m[1].Service("detcd"), seen)
+}
+
+// wantReload checks that a watcher that saw lost writes reloads, and does not resume in another
+// history. The write ends a watch that would.
+func wantReload(s *runbook.Site, v *runbook.Service, seen int64) {
+	client := v.Client()
+	defer client.Close()
+	if now := catchUp(s, v); now <= seen {
+		s.T.Fatalf("clients have seen revision %d, and the new cluster is at %d", seen, now)
+	}
+	watch := client.Watch(s.T.Context(), "", clientv3.WithPrefix(), clientv3.WithRev(seen+1))
+	v.Machine.Sh("detcdctl put watched 1 && detcdctl del watched")
+	if resumed := <-watch; !errors.Is(resumed.Err(), rpctypes.ErrCompacted) {
+		s.T.Errorf("a watch resumed with %d events, error %v", len(resumed.Events), resumed.Err())
+	}
+}
+
+// A copy of the disk is started with the original's settings, and writes to its bucket.
+func TestRestoreFromBucket_AfterAClone(t *testing.T) {
+	runbook.Long(t)
+	for _, load := range []string{"quiet", "busy"} {
+		t.Run(load, func(t *testing.T) {
+			t.Parallel()
+			runbook.Run(t, func(s *runbook.Site) { restoreAfterAClone(s, load == "busy") })
+		})
+	}
+}
+
+func restoreAfterAClone(s *runbook.Site, busy bool) {
+	startBucket(s)
+	m := s.Machines(1, 2, 3)
+	original := s.Configure("detcd", 2379, m[0])
+	clone := s.Configure("detcd", 2379, m[1])
+	slices.Concat(original, clone).Set("ETCD_BACKUP_TO=s3://backups/prod")
+	s.Bootstrap(original)
+	awaitUpload(s)
+	s.Writer.Pause()
+	original.Stop()
+	if err := os.CopyFS(m[1].Path("/var/lib/detcd"), os.DirFS(m[0].Path("/var/lib/detcd"))); err != nil {
+		s.T.Fatal(err)
+	}
+	original.Start()
+	list := func() string { return m[0].Sh("sleep 1; detcdutl backup list s3://backups/prod") }
+	if busy {
+		s.Writer.Resume()
+		awaitUpload(s)
+	} else {
+		time.Sleep(5 * time.Second) // lets the original list the bucket before the clone writes
+	}
+	clone.Start()
+	m[1].Sh("for i in 1 2 3; do ETCDCTL_ENDPOINTS=https://127.0.0.1:2379 detcdctl put " +
+		runbook.OldKey + " x; done")
+	left := func() bool { return strings.Contains(list(), "  origin   continues series ") }
+	if !processtest.Poll(suite.Timeout(), time.Second, left) {
+		s.T.Fatalf("neither has left the series:\n%s", list())
+	}
+	clone.Kill()
+	s.Writer.Resume()
+	s.Writer.Await(20)
+	s.Writer.Pause()
+	original.Stop() // which uploads all writes
+	s.T.Log(list())
+	s.Use(s.Configure("detcd", 2379, m...))
+	restoreFromBucket(s, m, s.Writer.Revision(), nil)
+}
+
+// checkData follows that runbook, given the output of a restore with a start revision.
+func checkData(s *runbook.Site, output string) {
+	r := s.Open("backup-restore.md#check-the-data")
+	found := regexp.MustCompile(`(?s).*(?:,|begins) at revision (\d{10,})`).FindStringSubmatch(output)
+	r.Fill("REVISION", found[1])
+	r.Step(1).Until(s.Machine(2))
+}
+
+func TestRestoreFromSnapshotFile(t *testing.T) {
+	runbook.Long(t)
+	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
+		_, m := bootstrapDetcd(s)
+		restoreFromFile(s, m, interrupted)
+	})
+}
+
+func restoreFromFile(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
+	s.Writer.Await(20)
+	saved := catchUp(s, m[0].Service("detcd"))
+	s.Open("backup-restore.md#save-a-snapshot-file").Step(1).On(m[0])
+	m[0].Sh("detcdctl put " + runbook.OldKey + " x")
+	s.Writer.Await(20)
+
+	r := s.Open("backup-restore.md#restore-from-a-snapshot-file")
+	r.Step(1).Do(func() { m[0].Copy("/root/backup.db", m[1:]...) })
+	r.Step(2).On(m...)
+	s.Writer.Pause()
+	s.Writer.MayLoseAfter(saved)
+	r.Step(3).On(m...)
+	if interrupted {
+		r.Step(4).KillOnceExists("/var/lib/detcd/member", m[0])
+		r.Step(3).On(m[0])
+	}
+	finishRestore(s, r, m, interrupted)
+}

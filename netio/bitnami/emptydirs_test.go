@@ -1,0 +1,23 @@
+package bitnami
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/config"
+)
+
+// The server bootstraps in these directories, so Begin must not take them for data.
+func TestBegin_EmptySubdirectoriesAreNoData(t *testing.T) {
+	for _, dir := range []string{"", "wal", "lost+found"} {
+		c := config.Member{DataDir: t.TempDir(), Logger: zap.NewNop()}
+		check(t, os.MkdirAll(filepath.Join(c.DataDir, "member", dir), 0o700))
+		e := &Environment{initSnapshot: filepath.Join(t.TempDir(), "missing.db")}
+		if e.Begin(t.Context(), &c) == nil {
+			t.Errorf("member/%s: the snapshot is ignored", dir)
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package frontend
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/statemachine/pbfield"
+)
+
+// DecodeResponse decodes a response for an in-process client. The values of watch events are not
+// copied, and must not be modified.
+func DecodeResponse(data mem.BufferSlice, m proto.Message) error {
+	r, isWatch := m.(*pb.WatchResponse)
+	if !isWatch || len(data) != 2 {
+		return proto.Unmarshal(flatten(data), m)
+	}
+	if err := proto.Unmarshal(data[0].ReadOnlyData(), r); err != nil {
+		return err
+	}
+	return appendEvents(r, data[1].ReadOnlyData())
+}
+
+// Fields in etcd's protocol files.
+const (
+	responseEvents                  = pbfield.Bytes | 11
+	eventType, eventKV, eventPrevKV = pbfield.Int | 1, pbfield.Bytes | 2, pbfield.Bytes | 3
+	kvKey, kvValue, kvLease         = pbfield.Bytes | 1, pbfield.Bytes | 5, pbfield.Int | 6
+	kvCreate, kvMod, kvVersion      = pbfield.Int | 2, pbfield.Int | 3, pbfield.Int | 4
+)
+
+func appendEvents(m *pb.WatchResponse, b []byte) error {
+	r := pbfield.Read(b)
+	for r.Next() {
+		e := &mvccpb.Event{}
+		m.Events = append(m.Events, e)
+		if r.Field != responseEvents || !readEvent(r.Bytes, e) {
+			return errWire
+		}
+	}
+	return readerErr(&r)
+}
+
+func readEvent(b []byte, e *mvccpb.Event) bool {
+	r, ok := pbfield.Read(b), true
+	for ok && r.Next() {
+		switch r.Field {
+		case eventType:
+			e.Type = mvccpb.Event_EventType(r.Int)
+		case eventKV:
+			e.Kv, ok = readKeyValue(r.Bytes)
+		case eventPrevKV:
+			e.PrevKv, ok = readKeyValue(r.Bytes)
+		default:
+			return false
+		}
+	}
+	return ok && !r.Bad
+}
+
+func readKeyValue(b []byte) (*mvccpb.KeyValue, bool) {
+	r, kv := pbfield.Read(b), &mvccpb.KeyValue{}
+	for r.Next() {
+		switch r.Field {
+		case kvKey:
+			kv.Key = r.Bytes
+		case kvCreate:
+			kv.CreateRevision = r.Int
+		case kvMod:
+			kv.ModRevision = r.Int
+		case kvVersion:
+			kv.Version = r.Int
+		case kvValue:
+			kv.Value = r.Bytes
+		case kvLease:
+			kv.Lease = r.Int
+		default:
+			return nil, false
+		}
+	}
+	return kv, !r.Bad
+}

@@ -1,0 +1,225 @@
+package frontend
+
+import (
+	"errors"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/statemachine/mvcc"
+	"github.com/detcd/detcd/statemachine/pbfield"
+)
+
+// errWire reports invalid protobuf encoding.
+var errWire = errors.New("proto: cannot parse invalid wire-format data")
+
+// readerErr returns the error of a reader that has stopped.
+func readerErr(r *pbfield.Reader) error {
+	if r.Bad {
+		return errWire
+	}
+	return nil
+}
+
+// decodePut decodes a PutRequest like proto.Unmarshal, but drops unknown fields. The key and value
+// refer to data.
+func decodePut(data []byte, m *pb.PutRequest) error {
+	r := pbfield.Read(data)
+	for m.Key, m.Value, m.Lease = nil, nil, 0; r.Next(); {
+		switch r.Field {
+		case pbfield.Bytes | 1:
+			m.Key = nilIfEmpty(r.Bytes)
+		case pbfield.Bytes | 2:
+			m.Value = nilIfEmpty(r.Bytes)
+		case pbfield.Int | 3:
+			m.Lease = r.Int
+		case pbfield.Int | 4:
+			m.PrevKv = r.Int != 0
+		case pbfield.Int | 5:
+			m.IgnoreValue = r.Int != 0
+		case pbfield.Int | 6:
+			m.IgnoreLease = r.Int != 0
+		}
+	}
+	return readerErr(&r)
+}
+
+// decodeRange reads a RangeRequest as decodePut reads a PutRequest.
+func decodeRange(data []byte, m *pb.RangeRequest) error {
+	r := pbfield.Read(data)
+	for m.Key, m.RangeEnd = nil, nil; r.Next(); {
+		switch r.Field {
+		case pbfield.Bytes | 1:
+			m.Key = nilIfEmpty(r.Bytes)
+		case pbfield.Bytes | 2:
+			m.RangeEnd = nilIfEmpty(r.Bytes)
+		case pbfield.Int | 3:
+			m.Limit = r.Int
+		case pbfield.Int | 4:
+			m.Revision = r.Int
+		case pbfield.Int | 5:
+			m.SortOrder = pb.RangeRequest_SortOrder(r.Int)
+		case pbfield.Int | 6:
+			m.SortTarget = pb.RangeRequest_SortTarget(r.Int)
+		case pbfield.Int | 7:
+			m.Serializable = r.Int != 0
+		case pbfield.Int | 8:
+			m.KeysOnly = r.Int != 0
+		case pbfield.Int | 9:
+			m.CountOnly = r.Int != 0
+		case pbfield.Int | 10:
+			m.MinModRevision = r.Int
+		case pbfield.Int | 11:
+			m.MaxModRevision = r.Int
+		case pbfield.Int | 12:
+			m.MinCreateRevision = r.Int
+		case pbfield.Int | 13:
+			m.MaxCreateRevision = r.Int
+		}
+	}
+	return readerErr(&r)
+}
+
+// nilIfEmpty makes a field that is present but empty equal to an absent one.
+func nilIfEmpty(b []byte) []byte {
+	if len(b) == 0 {
+		return nil
+	}
+	return b
+}
+
+// Header holds the fields of a ResponseHeader.
+type Header struct {
+	Cluster, Member, Term uint64
+	Revision              int64
+}
+
+// HeaderOf converts a ResponseHeader.
+func HeaderOf(h *pb.ResponseHeader) Header {
+	return Header{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
+}
+
+// maxHeaderLen bounds an encoded header with its tag and length.
+const maxHeaderLen = 2 + 4*(1+10)
+
+// append appends the header as field 1 of a response.
+func (h Header) append(dst []byte) []byte {
+	dst = pbfield.BeginMessage(dst, 1, 0)
+	start := len(dst)
+	dst = h.appendFields(dst)
+	// Four varints with their tags take less than 128 bytes: their length is one byte.
+	dst[start-1] = byte(len(dst) - start)
+	return dst
+}
+
+// appendFields appends the header as a message of its own.
+func (h Header) appendFields(dst []byte) []byte {
+	dst = pbfield.AppendInt(dst, 1, int64(h.Cluster))
+	dst = pbfield.AppendInt(dst, 2, int64(h.Member))
+	dst = pbfield.AppendInt(dst, 3, h.Revision)
+	return pbfield.AppendInt(dst, 4, int64(h.Term))
+}
+
+// Range encodes a RangeResponse around the state machine's pre-encoded key-values.
+func Range(h Header, r *mvcc.RangeResult) *Encoded {
+	if r.Packed() || hasManySmallKVs(r) {
+		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
+	}
+	if size := r.Size(); maxRangeSize(r) > chunkSize.Get() {
+		return encodeParts(h.append(nil), r, size, appendRangeEnd(nil, r))
+	}
+	return encodePooled(maxRangeSize(r), func(b []byte) []byte { return appendRange(b, h, r) })
+}
+
+// maxRangeSize bounds a RangeResponse: its header, the key-values, more and count.
+func maxRangeSize(r *mvcc.RangeResult) int { return maxHeaderLen + r.Size() + 2 + 11 }
+
+// Chunk writes a RangeStreamResponse as Range does a RangeResponse.
+func Chunk(c *call.Chunk, s node.Status) *Encoded {
+	if size := c.Size(); size > chunkSize.Get() {
+		before, after := c.Framing(s)
+		return encodeParts(before, c.Result, size, after)
+	}
+	return encodePooled(c.Size(), func(b []byte) []byte { return c.Append(b, s) })
+}
+
+// encodePooled encodes a response of at most size bytes. It uses a pooled buffer if the pool has
+// that size.
+func encodePooled(size int, write func([]byte) []byte) *Encoded {
+	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize.Get() {
+		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
+	}
+	var pool bufferPool
+	buf := pool.Get(size)
+	*buf = write((*buf)[:0])
+	return &Encoded{data: mem.BufferSlice{mem.NewBuffer(buf, pool)}}
+}
+
+func appendRange(b []byte, h Header, r *mvcc.RangeResult) []byte {
+	return appendRangeEnd(r.AppendKVs(h.append(b)), r)
+}
+
+// appendRangeEnd appends the fields after the key-values.
+func appendRangeEnd(b []byte, r *mvcc.RangeResult) []byte {
+	b = pbfield.AppendBool(b, 3, r.More)
+	return pbfield.AppendInt(b, 4, r.Count)
+}
+
+// encodePut writes a PutResponse.
+func encodePut(m *pb.PutResponse) mem.BufferSlice {
+	b := make([]byte, 0, maxHeaderLen)
+	if h := m.GetHeader(); h != nil {
+		b = HeaderOf(h).append(b)
+	}
+	if kv := m.GetPrevKv(); kv != nil {
+		b = pbfield.BeginMessage(b, 2, proto.Size(kv))
+		// Marshaling a KeyValue cannot fail.
+		b, _ = proto.MarshalOptions{}.MarshalAppend(b, kv)
+	}
+	return mem.BufferSlice{mem.SliceBuffer(b)}
+}
+
+// decodeKeepAlive reads a LeaseKeepAliveRequest as decodePut reads a PutRequest.
+func decodeKeepAlive(data []byte, m *pb.LeaseKeepAliveRequest) error {
+	r := pbfield.Read(data)
+	for r.Next() {
+		if r.Field == pbfield.Int|1 {
+			m.ID = r.Int
+		}
+	}
+	return readerErr(&r)
+}
+
+// maxKeepAliveLen bounds an encoded LeaseKeepAliveResponse.
+const maxKeepAliveLen = maxHeaderLen + 2*(1+10)
+
+// appendKeepAlive writes a LeaseKeepAliveResponse.
+func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
+	b = slices.Grow(b, maxKeepAliveLen)
+	if h := m.GetHeader(); h != nil {
+		b = HeaderOf(h).append(b)
+	}
+	b = pbfield.AppendInt(b, 2, m.GetID())
+	return pbfield.AppendInt(b, 3, m.GetTTL())
+}
+
+// encodeSnapshot writes a SnapshotResponse. The result shares the blob.
+func encodeSnapshot(m *pb.SnapshotResponse) mem.BufferSlice {
+	b := make([]byte, 0, maxHeaderLen+2*(1+10)+2+len(m.GetVersion()))
+	if h := m.GetHeader(); h != nil {
+		b = HeaderOf(h).append(b)
+	}
+	b = pbfield.AppendInt(b, 2, int64(m.GetRemainingBytes()))
+	if n := len(m.GetBlob()); n > 0 {
+		b = pbfield.BeginMessage(b, 3, n)
+	}
+	blobAt := len(b)
+	b = pbfield.AppendBytes(b, 4, []byte(m.GetVersion()))
+	return mem.BufferSlice{
+		mem.SliceBuffer(b[:blobAt]), mem.SliceBuffer(m.GetBlob()), mem.SliceBuffer(b[blobAt:]),
+	}
+}

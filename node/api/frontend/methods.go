@@ -1,0 +1,75 @@
+package frontend
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/detcd/detcd/node/api/serve"
+)
+
+// Method is a gRPC method that a Server serves. It is its own RPCMethod.Owner.
+type Method struct {
+	RPCMethod
+	Descriptor protoreflect.MethodDescriptor
+	// Index is its position in Methods.
+	Index int
+	// LongLived marks a long-lived stream, which runs until its client ends it.
+	LongLived bool
+	kind      callKind
+	handler   *serve.Method
+	request   *shape
+}
+
+// Methods are etcd's API, detcd's additions, and gRPC's health service. They must not be changed.
+var Methods, byPath = buildMethods(slices.Concat(serve.Methods, serve.Health))
+
+func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*Method) {
+	byPath = map[string]*Method{}
+	for i, h := range handlers {
+		name := protoreflect.FullName(strings.ReplaceAll(h.Path[1:], "/", "."))
+		d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
+		if err != nil {
+			panic(err)
+		}
+		m := &Method{Descriptor: d.(protoreflect.MethodDescriptor), Index: i, handler: h}
+		m.RPCMethod = RPCMethod{Path: h.Path, Owner: m,
+			SingleRequest: !m.Descriptor.IsStreamingClient(), Unary: !m.Descriptor.IsStreamingServer()}
+		m.request = shapeOf(m.Descriptor.Input(), map[protoreflect.FullName]*shape{})
+		m.kind = longLivedKinds[h.Path]
+		m.LongLived = !m.Unary && m.kind != finiteCall
+		all, byPath[h.Path] = append(all, m), m
+	}
+	return all, byPath
+}
+
+// Lookup returns the method of a path, or nil.
+func Lookup(path string) *Method { return byPath[path] }
+
+// Find is frontend.Config.Find for Methods.
+func Find(path string) (_ *RPCMethod, notFoundMsg string) {
+	if m := byPath[path]; m != nil {
+		return &m.RPCMethod, ""
+	}
+	return nil, Unknown(path, func(service string) bool {
+		return slices.ContainsFunc(Methods, func(m *Method) bool {
+			return string(m.Descriptor.Parent().FullName()) == service
+		})
+	})
+}
+
+// Unknown returns grpc-go's error text for a path that names no method.
+func Unknown(path string, served func(service string) bool) string {
+	name, hasSlash := strings.CutPrefix(path, "/")
+	switch lastSlash := strings.LastIndexByte(name, '/'); {
+	case !hasSlash || lastSlash < 0:
+		return fmt.Sprintf("malformed method name: %q", path)
+	case !served(name[:lastSlash]):
+		return fmt.Sprintf("unknown service %v", name[:lastSlash])
+	default:
+		return fmt.Sprintf("unknown method %v for service %v", name[lastSlash+1:], name[:lastSlash])
+	}
+}

@@ -1,0 +1,87 @@
+package frontend
+
+import (
+	"google.golang.org/grpc/mem"
+
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/watch"
+)
+
+// WatchEncoder encodes the responses of a watch stream. Watchers share the memory of their encoded
+// events; only the preceding fields are encoded for each.
+type WatchEncoder struct {
+	// header is the encoding of cachedHeader.
+	header       []byte
+	cachedHeader Header
+	// message is the last response. Its parts are prefix and events.
+	message        Encoded
+	parts          [2]mem.Buffer
+	prefix, events mem.SliceBuffer
+}
+
+// Encode encodes a WatchResponse. The next call overwrites the result, so the sender must have
+// copied it by then. detcd's gRPC server does; grpc-go's would not.
+func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
+	withoutEvents := *r
+	withoutEvents.Events = nil
+	e.prefix = withoutEvents.Append(mark.Recycle(e.prefix), e.headerAt(h, r.Revision))
+	if r.Large != nil {
+		return lazyWatch(e.prefix, r.Large)
+	}
+	e.events, e.parts = r.Events, [2]mem.Buffer{&e.prefix, &e.events} // pointers avoid allocations
+	e.message.data = e.parts[:]
+	return &e.message
+}
+
+func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
+	h.Revision = revision
+	if h != e.cachedHeader {
+		e.header = h.appendFields(mark.Recycle(e.header))
+		e.cachedHeader = h
+	}
+	return e.header
+}
+
+// maxResponseOverhead bounds a response and its prefix, excluding events and cancel reason.
+const maxResponseOverhead = maxHeaderLen + 48
+
+// EncodeSmall encodes the first n responses with their prefixes: as many as fit in one chunk.
+func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Response) (_ mem.BufferSlice, n int) {
+	size := 0
+	for ; n < len(responses) && responses[n].Large == nil; n++ {
+		responseSize := maxResponseOverhead + len(responses[n].Events) + len(responses[n].CancelReason)
+		if size+responseSize > chunkSize.Get() {
+			break
+		}
+		size += responseSize
+	}
+	if n == 0 {
+		return nil, 0
+	}
+	prefix := Prefix(0, false)
+	encoded := encodePooled(size, func(b []byte) []byte {
+		for i := range responses[:n] {
+			start := len(b)
+			b = responses[i].Append(append(b, prefix[:]...), e.headerAt(h, responses[i].Revision))
+			prefix = Prefix(len(b)-start-len(prefix), false)
+			copy(b[start:], prefix[:])
+		}
+		return b
+	})
+	c.Sent.Add(uint64(encoded.data.Len() - n*len(prefix)))
+	return encoded.data, n
+}
+
+// lazyWatch returns a WatchResponse whose events are read while it is sent.
+func lazyWatch(before []byte, events *watch.Large) *Encoded {
+	size, next := events.Pieces()
+	return &Encoded{lazy: &lazyMessage{len(before) + size, func() (chunk []byte, err error) {
+		if chunk, before = before, nil; chunk == nil {
+			return next()
+		}
+		return chunk, nil
+	}}}
+}
+
+// Forget drops the reference to the events that were sent.
+func (e *WatchEncoder) Forget() { e.events = nil }

@@ -1,9 +1,0 @@
-package rpc
-
-import "slices"
-
-// Receiving reports whether a request may still begin, or has begun and is not delivered yet.
-func (c *Conn) Receiving() bool {
-	return c.Conn.Receiving() ||
-		slices.ContainsFunc(c.requests, func(r *Request) bool { return r != nil && !r.delivered })
-}

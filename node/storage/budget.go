@@ -1,0 +1,23 @@
+package storage
+
+import (
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/port"
+)
+
+// budget is the task that tells the state machine how much memory it may use. The budget changes
+// with the memory limit of the member's container.
+type budget struct {
+	core.NopTask
+	env    *core.Env
+	ports  *Ports
+	values *valueFiles
+}
+
+// Tick implements core.Task.
+func (b *budget) Tick(port.Instant) {
+	if b.ports.Budget != nil {
+		b.values.external.Budget = b.ports.Budget()
+		b.values.machine.SetBudget(b.values.external.Budget)
+	}
+}

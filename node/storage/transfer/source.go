@@ -1,0 +1,124 @@
+package transfer
+
+import (
+	"io"
+
+	"github.com/detcd/detcd/internal/mark"
+)
+
+// source reads a state as the chunks of one stream. It blocks, and belongs to the lane during a
+// read.
+type source struct {
+	state      io.Reader
+	compressor *compressor // nil for an uncompressed stream
+	// chunkBytes is the size of a chunk's data. readBytes roughly bounds the state read per job, as
+	// the lane is shared.
+	chunkBytes, readBytes int
+	// mayPass allows uncompressed chunks in a compressed stream. passing counts those still to
+	// come.
+	mayPass bool
+	passing int
+	// counter is nil if the state does not count its reads. readLimit is the count that ends a job.
+	counter   readCounter
+	readLimit int
+}
+
+// readCounter is a state whose size does not bound its disk reads: each value takes one, however
+// small its stored form.
+type readCounter interface{ DiskReads() int }
+
+// maxJobReads keeps a job on a slow disk within the follower's timeout.
+var maxJobReads = mark.NewThreshold("transfer.maxJobReads", 8, 256)
+
+func (s *source) hasReadsLeft() bool {
+	return s.counter == nil || s.counter.DiskReads() < s.readLimit
+}
+
+// After a chunk that compression has not shrunk by 1/minSavingDivisor, passedChunks are sent as
+// they are. Stored forms are mostly compressed or encrypted already.
+const minSavingDivisor, passedChunks = 16, 15
+
+// readResult holds the data of consecutive chunks. last is set if they end the state. The data is
+// invalid after an error.
+type readResult struct {
+	data     [][]byte
+	last     bool
+	err      error
+	permille int // of the state so far
+}
+
+func newSource(snapshot Snapshot, o SenderOptions) *source {
+	s := &source{state: snapshot.State, chunkBytes: o.ChunkBytes, readBytes: o.Window * o.ChunkBytes}
+	s.counter, _ = snapshot.State.(readCounter)
+	if snapshot.Compress {
+		s.compressor = newCompressor(o.ChunkBytes)
+		s.compressor.mayRead = s.hasReadsLeft
+		s.mayPass = snapshot.Stored && o.ChunkBytes > uncompressedHeaderBytes
+	}
+	return s
+}
+
+// read returns the data of 1 to maxChunks chunks.
+func (s *source) read(maxChunks int) (result readResult) {
+	if s.counter != nil {
+		s.readLimit = s.counter.DiskReads() + maxJobReads.Get()
+	}
+	for bytesRead := 0; len(result.data) < maxChunks && bytesRead < s.readBytes && !result.last; {
+		data, n, err := s.next()
+		if err != nil && err != io.EOF {
+			return readResult{err: err}
+		}
+		result.data = append(result.data, data)
+		result.last = err == io.EOF
+		bytesRead += n
+		if !s.hasReadsLeft() {
+			break
+		}
+	}
+	if state, ok := s.state.(interface{ Permille() int }); ok {
+		result.permille = state.Permille()
+	}
+	return result
+}
+
+// next returns the next chunk's data and its uncompressed size.
+func (s *source) next() (data []byte, n int, err error) {
+	if s.compressor != nil && s.passing == 0 {
+		data, n, err = s.compressor.next(s.state)
+		if s.mayPass && len(data) > n-n/minSavingDivisor {
+			s.passing = passedChunks
+		}
+		return data, n, err
+	}
+	data = make([]byte, s.chunkBytes)
+	if s.passing > 0 {
+		s.passing--
+		n, err = fill(s.state, data[uncompressedHeaderBytes:])
+		return sealUncompressed(data[:uncompressedHeaderBytes+n]), n, err
+	}
+	n, err = fill(s.state, data)
+	return data[:n], n, err
+}
+
+// maxEmptyReads is the number of consecutive empty reads without an error after which fill fails.
+const maxEmptyReads = 100
+
+// fill reads until b is full or the reader fails, and returns the reader's error unchanged.
+// (io.ReadFull turns an early io.EOF into io.ErrUnexpectedEOF. A reader of a truncated file may
+// return the same, which is not a valid end.)
+func fill(r io.Reader, b []byte) (n int, err error) {
+	for emptyReads := 0; n < len(b) && err == nil; {
+		var k int
+		k, err = r.Read(b[n:])
+		n += k
+		if k > 0 {
+			emptyReads = 0
+			continue
+		}
+		emptyReads++
+		if emptyReads == maxEmptyReads && err == nil {
+			err = io.ErrNoProgress
+		}
+	}
+	return n, err
+}

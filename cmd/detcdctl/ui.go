@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,10 +20,10 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/ui"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 const uiHelp = `Serve the web UI on localhost until interrupted. It uses this command's certificates and user.
@@ -79,6 +80,31 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 type failoverConn struct {
 	clients []*clientv3.Client
 	current atomic.Uint32
+	reads   sync.Map // the *pendingRead in flight, as keys
+}
+
+// pendingRead is a call that selectEndpoint may cancel, to have it repeated at another endpoint.
+type pendingRead struct {
+	conn   *grpc.ClientConn
+	cancel context.CancelFunc
+}
+
+// uiReads are the web UI's unary calls that have no effect, and so are safe to repeat.
+var uiReads = []string{
+	pb.Auth_AuthStatus_FullMethodName,
+	pb.Auth_RoleGet_FullMethodName,
+	pb.Auth_RoleList_FullMethodName,
+	pb.Auth_UserGet_FullMethodName,
+	pb.Auth_UserList_FullMethodName,
+	pb.Cluster_MemberList_FullMethodName,
+	pb.KV_Range_FullMethodName,
+	pb.Lease_LeaseLeases_FullMethodName,
+	pb.Lease_LeaseTimeToLive_FullMethodName,
+	pb.Maintenance_Status_FullMethodName,
+	inspectpb.Inspect_Activity_FullMethodName,
+	inspectpb.Inspect_Find_FullMethodName,
+	inspectpb.Inspect_History_FullMethodName,
+	inspectpb.Inspect_Usage_FullMethodName,
 }
 
 func (a *app) newFailoverConn() (*failoverConn, error) {
@@ -117,12 +143,12 @@ func (f *failoverConn) currentConn() (*grpc.ClientConn, uint32) {
 	return f.clients[int(index)%len(f.clients)].ActiveConnection(), index
 }
 
-// handleError fails over to the next endpoint if the one at index is unavailable or not connected.
-// It rewords gRPC's connection errors for the web UI.
+// handleError fails over to the next endpoint if the one at index is unavailable. A connection
+// that is not ready proves nothing: a member without quorum makes its clients reconnect.
+// handleError rewords gRPC's connection errors for the web UI.
 func (f *failoverConn) handleError(index uint32, err error) error {
 	c := f.clients[int(index)%len(f.clients)]
-	notReady := err != nil && c.ActiveConnection().GetState() != connectivity.Ready
-	if status.Code(err) == codes.Unavailable || notReady {
+	if status.Code(err) == codes.Unavailable {
 		f.current.CompareAndSwap(index, index+1)
 	}
 	reason, broken := connectionError(err)
@@ -158,7 +184,7 @@ func (f *failoverConn) selectEndpoint(ctx context.Context) {
 			_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 			// A rejection is a response too.
 			if ctx.Err() == nil && status.Code(err) != codes.Unavailable {
-				first.Do(func() { f.current.Store(index + i) })
+				first.Do(func() { f.switchTo(index+i, conn) })
 				cancel()
 			}
 		})
@@ -166,13 +192,50 @@ func (f *failoverConn) selectEndpoint(ctx context.Context) {
 	wg.Wait()
 }
 
+// switchTo makes the endpoint at index current, and moves the reads in flight to it. conn is its
+// connection. The web UI awaits each response before it polls again, so a read that stayed at a
+// hung member would freeze a view.
+func (f *failoverConn) switchTo(index uint32, conn *grpc.ClientConn) {
+	f.current.Store(index)
+	for key := range f.reads.Range {
+		if read := key.(*pendingRead); read.conn != conn {
+			read.cancel()
+		}
+	}
+}
+
 // Invoke implements grpc.ClientConnInterface.
 func (f *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if method == pb.Maintenance_Status_FullMethodName && len(f.clients) > 1 {
 		f.selectEndpoint(ctx) // the web UI polls Status
 	}
+	if slices.Contains(uiReads, method) {
+		// The moves are limited, as an expensive read may slow down each member that it reaches.
+		for range len(f.clients) - 1 {
+			if moved, err := f.tryRead(ctx, method, args, reply, opts); !moved {
+				return err
+			}
+		}
+	}
 	conn, index := f.currentConn()
 	return f.handleError(index, conn.Invoke(ctx, method, args, reply, opts...))
+}
+
+// tryRead makes a call at the current endpoint. It reports whether switchTo has canceled it.
+func (f *failoverConn) tryRead(
+	ctx context.Context, method string, args, reply any, opts []grpc.CallOption,
+) (moved bool, err error) {
+	attempt, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conn, index := f.currentConn()
+	read := &pendingRead{conn, cancel}
+	f.reads.Store(read, nil)
+	defer f.reads.Delete(read)
+	err = conn.Invoke(attempt, method, args, reply, opts...)
+	if err != nil && attempt.Err() != nil && ctx.Err() == nil {
+		return true, nil
+	}
+	return false, f.handleError(index, err)
 }
 
 // NewStream implements grpc.ClientConnInterface.

@@ -83,20 +83,13 @@ func TestUI_ServesItsOwnPageOnly(t *testing.T) {
 }
 
 // The page is told in plain words that its member is gone, and the next request goes to another.
-// So it does after one that hangs.
+// Only the status probe leaves one that is still connecting: it may be the last that works.
 func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
 	gone := refusing(t)
 	hanging, _ := endpoint(t) // nobody accepts
 	defer hanging.Close()
 	there := answering(t, map[string][]proto.Message{"/etcdserverpb.KV/Range": {&pb.RangeResponse{}}})
-	a, _, _ := inProcess("detcdctl")
-	a.global.endpoints = []string{gone, hanging.Addr().String(), there}
-	a.global.insecureTransport = true
-	servers, err := a.newFailoverConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer servers.close()
+	servers := failoverConnTo(t, gone, hanging.Addr().String(), there)
 	ask := func(waitLimit time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 		defer cancel()
@@ -107,10 +100,79 @@ func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
 	if got := status.Convert(ask(time.Minute)).Message(); got != want {
 		t.Errorf("the page is told %q", got)
 	}
-	if err := ask(100 * time.Millisecond); status.Code(err) != codes.DeadlineExceeded {
-		t.Errorf("of a member that hangs: %v", err)
+	for range 2 {
+		if err := ask(100 * time.Millisecond); status.Code(err) != codes.DeadlineExceeded {
+			t.Errorf("of a member that hangs: %v", err)
+		}
 	}
+	probeAsThePage(t, servers)
 	if err := ask(5 * time.Second); err != nil {
 		t.Errorf("the third member is not asked: %v", err)
+	}
+}
+
+// A read follows the status probe away from a member that hangs. A write stays there, as it may
+// still take effect.
+func TestUI_MovesReadsButNotWrites(t *testing.T) {
+	arrived, resumed := make(chan struct{}, 2), make(chan struct{})
+	hanging, _ := endpoint(t)
+	serve(t, hanging, func(_ any, s grpc.ServerStream) error {
+		method, _ := grpc.MethodFromServerStream(s)
+		if method != pb.Maintenance_Status_FullMethodName {
+			arrived <- struct{}{}
+		}
+		select {
+		case <-resumed:
+			return s.SendMsg(new([]byte))
+		case <-s.Context().Done():
+			return s.Context().Err()
+		}
+	})
+	there := answering(t, map[string][]proto.Message{ // it would refuse the write
+		pb.KV_Range_FullMethodName: {&pb.RangeResponse{}},
+	})
+	servers := failoverConnTo(t, hanging.Addr().String(), there)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	read, write := make(chan error, 1), make(chan error, 1)
+	go func() {
+		_, err := pb.NewKVClient(servers).Range(ctx, &pb.RangeRequest{})
+		read <- err
+	}()
+	go func() {
+		_, err := pb.NewKVClient(servers).Txn(t.Context(), &pb.TxnRequest{})
+		write <- err
+	}()
+	<-arrived
+	<-arrived
+	probeAsThePage(t, servers)
+	if err := <-read; err != nil {
+		t.Errorf("the read is not repeated at the other member: %v", err)
+	}
+	close(resumed)
+	if err := <-write; err != nil {
+		t.Errorf("the write does not get its member's response: %v", err)
+	}
+}
+
+func failoverConnTo(t *testing.T, endpoints ...string) *failoverConn {
+	t.Helper()
+	a, _, _ := inProcess("detcdctl")
+	a.global.endpoints = endpoints
+	a.global.insecureTransport = true
+	servers, err := a.newFailoverConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(servers.close)
+	return servers
+}
+
+// probeAsThePage calls Status, and expects it to reach a server that lacks the call.
+func probeAsThePage(t *testing.T, servers *failoverConn) {
+	t.Helper()
+	_, err := pb.NewMaintenanceClient(servers).Status(t.Context(), &pb.StatusRequest{})
+	if status.Code(err) != codes.Unimplemented {
+		t.Fatalf("the status probe: %v", err)
 	}
 }

@@ -8,4 +8,4 @@ import "os"
 func unlinked(*os.File) bool { return false }
 
 // openAt is not supported on this system.
-func openAt(*os.File, string) (*os.File, error) { return nil, ErrAstray }
+func openAt(*os.File, string) (*os.File, error) { return nil, ErrFilesMissing }

@@ -323,22 +323,22 @@ func (r *backupReplay) replayObject(in io.Reader, o archive.Object, target Recov
 }
 
 func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target RecoveryTarget) error {
-	envelope, err := decodeEntry(e, format.Newest)
+	proposal, err := decodeEntry(e, format.Newest)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
-	if envelope != nil && len(envelope.Requests) > 0 && envelope.UnixMs > 0 {
-		if !target.Time.IsZero() && !time.UnixMilli(envelope.UnixMs).Before(target.Time) {
+	if proposal != nil && len(proposal.Requests) > 0 && proposal.UnixMs > 0 {
+		if !target.Time.IsZero() && !time.UnixMilli(proposal.UnixMs).Before(target.Time) {
 			// The entry is dated after its upload, and either clock may be wrong.
-			if envelope.UnixMs-object.UnixMs > archive.MaxClockSkewMs {
+			if proposal.UnixMs-object.UnixMs > archive.MaxClockSkewMs {
 				after, _ := r.crossings(target)
 				return ambiguousTargetError(target, append([]archive.Point{r.point()}, after...))
 			}
 			return errTargetReached
 		}
-		r.unixMs = envelope.UnixMs
+		r.unixMs = proposal.UnixMs
 	}
-	if err := applyDecoded(r.machine, e, envelope, cmp.Or(target.Revision, math.MaxInt64)); err != nil {
+	if err := applyDecoded(r.machine, e, proposal, cmp.Or(target.Revision, math.MaxInt64)); err != nil {
 		return fmt.Errorf("entry %d: %w", e.GetIndex(), err)
 	}
 	return r.reclaimer.shrink(r.machine)

@@ -80,11 +80,11 @@ func replayMember(config core.Config, ports node.Ports) (*replayedMember, error)
 // applyTo applies an entry to an offline state machine, as a running member would, stopping at
 // revision until.
 func (re *replayer) applyTo(machine *statemachine.Machine, e *raftpb.Entry, until int64) error {
-	envelope, err := decodeEntry(e, re.config.KnownFormat)
+	proposal, err := decodeEntry(e, re.config.KnownFormat)
 	if err != nil {
 		return err
 	}
-	return applyDecoded(machine, e, envelope, until)
+	return applyDecoded(machine, e, proposal, until)
 }
 
 // decodeEntry returns an entry's payload, or nil if it has none.
@@ -94,12 +94,12 @@ func decodeEntry(e *raftpb.Entry, known format.Version) (*logentry.Proposal, err
 }
 
 // applyDecoded is applyTo for an entry that decodeEntry has read.
-func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, envelope *logentry.Proposal,
+func applyDecoded(machine *statemachine.Machine, e *raftpb.Entry, proposal *logentry.Proposal,
 	until int64) error {
-	if envelope == nil {
+	if proposal == nil {
 		machine.ApplyNothing(e.GetIndex(), e.GetTerm())
 	} else {
-		machine.ApplyUntil(until, e.GetIndex(), e.GetTerm(), envelope)
+		machine.ApplyUntil(until, e.GetIndex(), e.GetTerm(), proposal)
 	}
 	return machine.Undecided()
 }

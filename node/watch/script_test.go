@@ -56,7 +56,7 @@ import (
 //
 //	attach NAME RANGE [from=REVISION], detach NAME
 //	take NAME              takes the mark
-//	hub                    the registry's figures
+//	registry               the registry's figures
 //
 // Every event that a stream tells is compared with the member's history, and no step may leave a view in use.
 func TestScripts(t *testing.T) {
@@ -172,7 +172,7 @@ func (s *script) command(lines []line) int {
 		s.sayTurn()
 	case "attach", "detach", "take":
 		s.watchedRange(l)
-	case "hub":
+	case "registry":
 		h := s.w.registry.Stats()
 		s.say("%d interests: in %d keys and %d ranges; has seen revision %d", h.WatchedRanges, h.Keys, h.Ranges, h.Revision)
 	case "stream":
@@ -253,7 +253,7 @@ func (s *script) sayTurn() {
 		text += fmt.Sprintf(", compacted up to %d", c)
 	}
 	if s.unfinished {
-		text += ", unknown to the hub"
+		text += ", unknown to the registry"
 	}
 	if len(s.woken) > 0 {
 		text += "; wakes " + strings.Join(s.woken, ", ")

@@ -1,7 +1,7 @@
 // Package rpcclient is a minimal gRPC client over HTTP/2 for the simulator, with unary and
-// streaming calls. Like its peer node/rpc, it has no socket, clock or goroutine, and is not safe
-// for concurrent use. It checks the server: duplicate, misdirected or window-exceeding frames are
-// errors.
+// streaming calls. Like its peer node/api/frontend, it has no socket, clock or goroutine, and is
+// not safe for concurrent use. It checks the server: duplicate, misdirected or window-exceeding
+// frames are errors.
 package rpcclient
 
 import (

@@ -1,5 +1,5 @@
 // Package stock simulates the effect of stock etcd (3.4 to 3.7) on a data directory, for the
-// simulator's operators. A test in netio/e2e compares it with the real etcd.
+// simulator's operators. A test in internal/e2e compares it with the real etcd.
 //
 // Calls on one directory must not run concurrently.
 package stock

@@ -47,8 +47,7 @@ type Config struct {
 	// and failing backups go to the standard logger.
 	Logger *zap.Logger
 	// Adjust, unless nil, is called last, and may change any setting: cluster members, TLS, quotas,
-	// backups, or a cluster to follow. config.Member is config.Member, which documents the
-	// settings.
+	// backups, or a cluster to follow. config.Member documents the settings.
 	Adjust func(*config.Member)
 }
 
@@ -86,7 +85,7 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		m.tempDir = c.Dir
 	}
 	inProcess := bufconn.Listen(connBufferBytes)
-	cfg := server.DefaultConfig()
+	cfg := config.Default()
 	dataDir, hidesData := disk.EmbeddedDir(c.Dir)
 	cfg.DataDir = dataDir
 	cfg.Logger = c.Logger
@@ -114,8 +113,8 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	if silent && cfg.BackupTo != "" {
 		cfg.Logger = zap.New(lastUploadWarning{zapcore.NewNopCore()})
 	}
-	m.stopTimeout = max(minStopTimeout, config.StopTimeout(&cfg))
-	m.server, err = server.StartWithin(ctx, cfg)
+	m.stopTimeout = max(minStopTimeout, server.StopTimeout(&cfg))
+	m.server, err = server.StartWithin(ctx, cfg, server.Options{})
 	if err != nil {
 		return nil, err
 	}

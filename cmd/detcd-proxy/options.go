@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
 )
@@ -24,7 +25,7 @@ type options struct {
 	// Toward clients.
 	listenAddr, metricsAddr string
 	metricsURL              *url.URL // nil without metricsAddr
-	listenTLS               tls.Config
+	listenTLS               config.TLS
 	cipherSuites            []string
 	minVersion, maxVersion  string
 	dataDir                 string
@@ -165,7 +166,7 @@ func (o *options) completeListenTLS(f *pflag.FlagSet) error {
 		return err
 	}
 	const needsTLS = "%s needs TLS: add --cert-file and --key-file, or --auto-tls"
-	if !t.CanListen() {
+	if !tls.CanListen(t) {
 		for _, name := range []string{"cert-file", "key-file", "trusted-ca-file", "client-crl-file",
 			"listen-cipher-suites", "tls-min-version", "tls-max-version"} {
 			flag := f.Lookup(name)

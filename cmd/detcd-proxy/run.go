@@ -99,7 +99,7 @@ func newLogger(debug bool) (*zap.Logger, error) {
 
 // openListenTLS returns the credentials toward clients, or nil for plaintext.
 func openListenTLS(o *options, log *zap.Logger) (*tls.Credentials, error) {
-	if !o.listenTLS.CanListen() {
+	if !tls.CanListen(&o.listenTLS) {
 		return nil, nil
 	}
 	credentials, err := tls.Open(o.listenTLS, logging.NewPort(log))

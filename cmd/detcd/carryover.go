@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -47,7 +47,7 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 			err)
 	}
 	if in.options["listen-client-urls"].source != fromDefault { // only a file may omit the other
-		in.set("advertise-client-urls", strings.Join(config.Texts(cfg.AdvertiseClientURLs), ","))
+		in.set("advertise-client-urls", strings.Join(listen.FormatURLs(cfg.AdvertiseClientURLs), ","))
 	}
 	if cfg.ClientTLS.Auto && cfg.ClientTLS.CertFile == "" {
 		in.warn([]string{"auto-tls creates a new certificate, which clients must trust"})

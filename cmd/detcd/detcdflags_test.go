@@ -11,7 +11,6 @@ import (
 
 	"github.com/detcd/detcd/netio/bitnami"
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -147,7 +146,7 @@ func TestOwnSettings_FailClosed(t *testing.T) {
 		}
 		t.Run(s.name, func(t *testing.T) {
 			row, found := rows[s.name]
-			if !found || fieldOf(server.DefaultConfig(), row.field) == row.want {
+			if !found || fieldOf(config.Default(), row.field) == row.want {
 				t.Fatal("add a row to ownRows, with a value that is not the default")
 			}
 			for _, in := range everySource(with(row.needs, s.name, row.value)) {
@@ -260,7 +259,7 @@ func TestOwnSettings_CanBeTurnedOff(t *testing.T) {
 	nonDefault := values{"alarm-auto-disarm": "true", "memory-limit": "-1",
 		"memory-budget-bytes": "-1", "follow-compare-interval": "10m0s"}
 	for name, row := range rows {
-		want := cmp.Or(nonDefault[name], fieldOf(server.DefaultConfig(), row.field))
+		want := cmp.Or(nonDefault[name], fieldOf(config.Default(), row.field))
 		overridden := input{args: []string{"--" + name + "=" + row.value, "--" + name + "=off"}}
 		inputs := append(everySource(values{name: "off"}), overridden)
 		feature := newOptions()[name].requiredFlag()

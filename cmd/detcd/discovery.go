@@ -5,11 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3discovery"
-
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/detcd/detcd/netio/discovery"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // usesDiscovery reports whether the initial members come from discovery, rather than defaulting to
@@ -18,17 +16,17 @@ func (o options) usesDiscovery() bool {
 	return o.getString("discovery-srv") != "" || o.getString("discovery-srv-name") != "" || len(o.getList("discovery-endpoints")) > 0
 }
 
-func (o options) discoveryConfig() discovery.Config {
+func (o options) discoveryConfig() config.Discovery {
 	user, password := o.getString("discovery-user"), o.getString("discovery-password")
 	if password == "" {
 		user, password, _ = strings.Cut(user, ":")
 	}
 	endpoints := o.getList("discovery-endpoints")
 	slices.Sort(endpoints)
-	return discovery.Config{
+	return config.Discovery{
 		Domain:  o.getString("discovery-srv"),
 		Service: o.getString("discovery-srv-name"),
-		Registry: v3discovery.DiscoveryConfig{
+		Registry: config.Registry{
 			Token: o.getString("discovery-token"),
 			ConfigSpec: clientv3.ConfigSpec{
 				Endpoints:        slices.Compact(endpoints),

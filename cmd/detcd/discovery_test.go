@@ -9,13 +9,12 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3discovery"
 
-	"github.com/detcd/detcd/netio/discovery"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // registry is what each flag, or key of a file, about the discovery service comes to.
-var registry = discovery.Config{Registry: v3discovery.DiscoveryConfig{Token: "tkn", ConfigSpec: clientv3.ConfigSpec{
+var registry = config.Discovery{Registry: config.Registry{Token: "tkn", ConfigSpec: clientv3.ConfigSpec{
 	Endpoints: []string{"http://a:1", "http://b:1"}, DialTimeout: time.Second, RequestTimeout: 3 * time.Second, KeepAliveTime: 4 * time.Second, KeepAliveTimeout: 5 * time.Second,
 	Secure: &clientv3.SecureConfig{Cert: "c", Key: "k", Cacert: "a", InsecureSkipVerify: true}, Auth: &clientv3.AuthConfig{Username: "u", Password: "p"},
 }}}

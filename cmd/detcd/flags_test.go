@@ -12,8 +12,6 @@ import (
 
 	"github.com/detcd/detcd/internal/build"
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/node/core"
 )
 
 // parseOptions reads a command line and environment as run does, without starting anything.
@@ -73,7 +71,7 @@ func TestFlags_NoneIsTheDefaultMember(t *testing.T) {
 	if err != nil || len(warnings) != 0 {
 		t.Fatalf("no flags: %v, warnings %q", err, warnings)
 	}
-	want := server.DefaultConfig()
+	want := config.Default()
 	if cfg.Name != "default" || cfg.DataDir != "default.etcd" || cfg.InitialCluster != want.InitialCluster {
 		t.Errorf("name %q, data dir %q, cluster %q", cfg.Name, cfg.DataDir, cfg.InitialCluster)
 	}
@@ -88,7 +86,7 @@ func TestFlags_NoneIsTheDefaultMember(t *testing.T) {
 	}
 }
 
-// Tests of packages, and embedded members, begin with DefaultConfig. Where flags say the same in
+// Tests of packages, and embedded members, begin with config.Default. Where flags say the same in
 // another way, both ways must lead to the same; each such field is listed here.
 func TestFlags_DefaultsAreThoseOfDefaultConfig(t *testing.T) {
 	cfg, _, err := settings(t, nil, nil)
@@ -104,11 +102,11 @@ func TestFlags_DefaultsAreThoseOfDefaultConfig(t *testing.T) {
 		"BcryptCost":    "10, which 0 means",
 		"HostWhitelist": "*, which an empty list means",
 	}
-	flags, literal := reflect.ValueOf(cfg), reflect.ValueOf(server.DefaultConfig())
+	flags, literal := reflect.ValueOf(cfg), reflect.ValueOf(config.Default())
 	for i := range flags.NumField() {
 		name, a, b := flags.Type().Field(i).Name, flags.Field(i).Interface(), literal.Field(i).Interface()
 		if _, listed := otherwise[name]; listed == reflect.DeepEqual(a, b) {
-			t.Errorf("%s: by the flags' defaults %+v, in DefaultConfig %+v; listed as different: %v", name, a, b, listed)
+			t.Errorf("%s: by the flags' defaults %+v, in config.Default %+v; listed as different: %v", name, a, b, listed)
 		}
 	}
 }
@@ -213,13 +211,13 @@ func TestFlags_Fates(t *testing.T) {
 func TestFlags_AutoCompaction(t *testing.T) {
 	for _, c := range []struct {
 		args []string
-		want core.History
+		want config.History
 	}{
-		{nil, core.History{}},
-		{[]string{"--auto-compaction-retention=1"}, core.History{Time: time.Hour}},
-		{[]string{"--auto-compaction-retention=30m"}, core.History{Time: 30 * time.Minute}},
-		{[]string{"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"}, core.History{Revisions: 1000}},
-		{[]string{"--auto-compaction-retention=-1h"}, core.History{}},
+		{nil, config.History{}},
+		{[]string{"--auto-compaction-retention=1"}, config.History{Time: time.Hour}},
+		{[]string{"--auto-compaction-retention=30m"}, config.History{Time: 30 * time.Minute}},
+		{[]string{"--auto-compaction-mode=revision", "--auto-compaction-retention=1000"}, config.History{Revisions: 1000}},
+		{[]string{"--auto-compaction-retention=-1h"}, config.History{}},
 	} {
 		if cfg, warnings, err := settings(t, c.args, nil); err != nil || len(warnings) > 0 || cfg.History != c.want {
 			t.Errorf("%v: %+v, warnings %q, error %v; want %+v", c.args, cfg.History, warnings, err, c.want)

@@ -79,6 +79,7 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	if argErr == nil {
 		argErr = err
 	}
+	configFile := o.configFile(environ)
 	cfg, logger, err := configure(o, argErr, args, environ, interactive)
 	if err != nil {
 		// This configuration is always valid.
@@ -96,7 +97,23 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 		return fatal(logger, "failed to start", zap.Error(err))
 	}
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
-	return serve(cfg, chartEnv, logger)
+	return serve(cfg, server.Options{
+		RepairCommand: repairCommand(program, args, configFile),
+		ReportedFlags: o.reportedFlags(),
+	}, chartEnv, logger)
+}
+
+// configFile returns the path of the configuration file, or "". Call it before the file is parsed.
+func (o options) configFile(environ []string) string {
+	file := o.getString("config-file")
+	if file == "" {
+		for _, e := range environ {
+			if v, ok := strings.CutPrefix(e, "ETCD_CONFIG_FILE="); ok {
+				file = v
+			}
+		}
+	}
+	return file
 }
 
 // configure builds the configuration and the logger, and logs the warnings. interactive is set if
@@ -108,14 +125,7 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 	if err := checkVariableNames(environ); err != nil {
 		return config.Member{}, nil, err
 	}
-	file := o.getString("config-file")
-	if file == "" {
-		for _, e := range environ {
-			if v, ok := strings.CutPrefix(e, "ETCD_CONFIG_FILE="); ok {
-				file = v
-			}
-		}
-	}
+	file := o.configFile(environ)
 	var warnings []string
 	var err error
 	if file != "" {
@@ -148,9 +158,8 @@ func configure(o options, argErr error, args, environ []string, interactive bool
 	if err != nil {
 		return config.Member{}, nil, err
 	}
-	cfg.Logger, cfg.RepairCommand = logger, repairCommand(os.Args[0], args, file)
+	cfg.Logger = logger
 	logger.Info("starting detcd", zap.String("etcd-version", version.Version), zap.String("detcd-version", build.Version), zap.String("commit", build.Commit()), zap.Strings("args", redactArgs(args)))
-	cfg.ReportedFlags = o.reportedFlags()
 	settings := o.nonDefault()
 	if len(settings) > 0 {
 		logger.Info("non-default settings", zap.Strings("settings", settings))
@@ -232,18 +241,18 @@ func isTerminal(w io.Writer) bool {
 // serveOnce runs one server, and returns an exit code, mustRejoin or mustReopen. A signal cancels
 // startCtx.
 func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Member,
-	chartEnv *bitnami.Environment, logger *zap.Logger) int {
+	options server.Options, chartEnv *bitnami.Environment, logger *zap.Logger) int {
 	runCtx, stop := context.WithCancel(context.Background())
 	defer stop()
 	go paceGC(runCtx)
 	if !cfg.Profiles {
 		runtime.MemProfileRate = 0 // without pprof, the samples would waste a megabyte
 	}
-	protector := chartEnv.AuthEnabler(&cfg)
+	protector := chartEnv.AuthEnabler(&cfg, &options)
 	var s *server.Server
 	err := chartEnv.Begin(startCtx, &cfg)
 	if err == nil {
-		s, err = server.StartWithin(startCtx, cfg)
+		s, err = server.StartWithin(startCtx, cfg, options)
 	}
 	if err != nil && startCtx.Err() != nil {
 		logger.Info("received signal before the member was started")
@@ -280,7 +289,7 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Me
 	select {
 	case err := <-s.Failed():
 		if errors.Is(err, core.ErrReopen) {
-			ctx, cancel := context.WithTimeout(startCtx, config.StopTimeout(&cfg))
+			ctx, cancel := context.WithTimeout(startCtx, server.StopTimeout(&cfg))
 			defer cancel()
 			_ = s.Close(ctx) // the member has stopped already
 			return mustReopen
@@ -323,7 +332,7 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Me
 	case sig := <-signals:
 		logger.Info("received signal; shutting down", zap.String("signal", sig.String()))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), config.StopTimeout(&cfg))
+	ctx, cancel := context.WithTimeout(context.Background(), server.StopTimeout(&cfg))
 	defer cancel()
 	go func() {
 		if awaitSecondSignal(ctx, signals, time.After(duplicateSignalWindow)) {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // minUnitlessRetainBytes is the smallest number without a unit that counts as bytes: one WAL
@@ -14,7 +14,7 @@ import (
 const minUnitlessRetainBytes = 64 << 20
 
 // parseRetainLog parses --retain-log: a duration, a size, or both.
-func parseRetainLog(text string) (r core.Retained, err error) {
+func parseRetainLog(text string) (r config.Retained, err error) {
 	if text == "" {
 		return r, nil
 	}

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/netio/config"
 )
 
 func TestRetained(t *testing.T) {
-	for text, want := range map[string]core.Retained{
+	for text, want := range map[string]config.Retained{
 		"": {}, "24h": {For: 24 * time.Hour}, "10GiB": {Bytes: 10 << 30}, "500MB": {Bytes: 500_000_000}, "90m, 1GiB": {For: 90 * time.Minute, Bytes: 1 << 30},
 		"1073741824": {Bytes: 1 << 30}, "2592000B": {Bytes: 2592000},
 		"1GiB,90m": {For: 90 * time.Minute, Bytes: 1 << 30},

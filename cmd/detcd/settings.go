@@ -13,8 +13,6 @@ import (
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/server/secrets"
-	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node/core"
 )
 
 // maxElectionMs is etcd's limit on --election-timeout.
@@ -60,17 +58,17 @@ func (o options) serverConfig() (cfg config.Member, notes []string, err error) {
 		cfg.SnapshotEntries = o.getUint("snapshot-count")
 	}
 	if cfg.WarnApplyDuration == 0 {
-		cfg.WarnApplyDuration = server.DefaultConfig().WarnApplyDuration
+		cfg.WarnApplyDuration = config.Default().WarnApplyDuration
 	}
 	if cfg.WarnUnaryDuration == 0 {
-		cfg.WarnUnaryDuration = server.DefaultConfig().WarnUnaryDuration
+		cfg.WarnUnaryDuration = config.Default().WarnUnaryDuration
 	}
 	if cfg.DataDir == "" {
 		cfg.DataDir = cfg.Name + ".etcd"
 		notes = append(notes, "'data-dir' was empty; using default")
 	}
 	if o.getBool("enable-distributed-tracing") {
-		cfg.Tracing = tracing.Config{
+		cfg.Tracing = config.Tracing{
 			Address: o.getString("distributed-tracing-address"), Service: o.getString("distributed-tracing-service-name"),
 			Instance: o.getString("distributed-tracing-instance-id"), PerMillion: o.getInt("distributed-tracing-sampling-rate"),
 		}
@@ -220,7 +218,7 @@ func (o options) compactionRetention() (time.Duration, error) {
 
 // compactionPolicy returns the auto-compaction retention. A zero or negative one disables
 // auto-compaction.
-func (o options) compactionPolicy() (policy core.History) {
+func (o options) compactionPolicy() (policy config.History) {
 	retention, _ := o.compactionRetention() // already validated
 	if retention = max(retention, 0); o.getString("auto-compaction-mode") == "revision" {
 		policy.Revisions = int64(retention)

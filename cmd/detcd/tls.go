@@ -6,11 +6,11 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
-	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/netio/config"
 )
 
 // clientTLS returns the TLS configuration for client traffic.
-func (o options) clientTLS() (tls.Config, error) {
+func (o options) clientTLS() (config.TLS, error) {
 	t, err := o.commonTLS("")
 	t.AllowedCNs = o.getList("client-cert-allowed-cn")
 	t.AllowedHostnames = o.getList("client-cert-allowed-hostname")
@@ -22,7 +22,7 @@ func (o options) clientTLS() (tls.Config, error) {
 }
 
 // peerTLS returns the TLS configuration for peer traffic.
-func (o options) peerTLS() (tls.Config, error) {
+func (o options) peerTLS() (config.TLS, error) {
 	t, err := o.commonTLS("peer-")
 	t.DialCertFile, t.DialKeyFile = o.getString("peer-client-cert-file"), o.getString("peer-client-key-file")
 	t.AllowedCNs = o.getList("peer-cert-allowed-cn")
@@ -37,8 +37,8 @@ func (o options) peerTLS() (tls.Config, error) {
 }
 
 // commonTLS reads the flags that client and peer TLS share. prefix is "" or "peer-".
-func (o options) commonTLS(prefix string) (tls.Config, error) {
-	t := tls.Config{
+func (o options) commonTLS(prefix string) (config.TLS, error) {
+	t := config.TLS{
 		CertFile:       o.getString(prefix + "cert-file"),
 		KeyFile:        o.getString(prefix + "key-file"),
 		TrustedCAFile:  o.getString(prefix + "trusted-ca-file"),

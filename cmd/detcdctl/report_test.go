@@ -20,6 +20,7 @@ import (
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -65,7 +66,7 @@ func startServers(t *testing.T) (started []*server.Server, log *logText) {
 		cluster = append(cluster, fmt.Sprintf("%s-%d=%s", private, i, peers[i].String()))
 	}
 	for i := range 3 {
-		c := server.DefaultConfig()
+		c := config.Default()
 		c.Name, c.DataDir, c.Logger = fmt.Sprintf("%s-%d", private, i), filepath.Join(t.TempDir(), private), logger
 		c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 		c.ListenPeerURLs, c.AdvertisePeerURLs = peers[i:i+1], peers[i:i+1]

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
 )
 
@@ -36,7 +37,7 @@ func TestReport_OfAMemberThatIsStuck(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	log := &unreadLog{read: make(chan struct{})}
-	c := server.DefaultConfig()
+	c := config.Default()
 	c.DataDir = filepath.Join(t.TempDir(), "data")
 	c.Logger = zap.New(zapcore.NewCore(
 		zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig()), zapcore.AddSync(log), zap.InfoLevel))

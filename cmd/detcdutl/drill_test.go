@@ -14,7 +14,7 @@ import (
 
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
-	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -40,13 +40,13 @@ func TestDrill_WithAuthTLSAndEncryption(t *testing.T) {
 	bucket, dir, _ := uploadedStory(t, recipient)
 	ca := tlstest.NewAuthority(t, "ca")
 	pair := ca.Issue("member", nil)
-	config := configFor(dir)
-	config.BackupTo = urlOf(bucket)
-	config.BackupRecipients = []string{recipient}
-	config.ListenClientURLs = []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}
-	config.ClientTLS = tls.Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile,
+	settings := configFor(dir)
+	settings.BackupTo = urlOf(bucket)
+	settings.BackupRecipients = []string{recipient}
+	settings.ListenClientURLs = []url.URL{{Scheme: "https", Host: "127.0.0.1:0"}}
+	settings.ClientTLS = config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile,
 		TrustedCAFile: ca.File}
-	drill := "backup verify --endpoints https://" + startedWith(t, config).ClientAddr().String()
+	drill := "backup verify --endpoints https://" + startedWith(t, settings).ClientAddr().String()
 	t.Setenv("ETCDCTL_CERT", pair.CertFile)
 	t.Setenv("ETCDCTL_KEY", pair.KeyFile)
 	mentions(t, refuses(t, drill, bucket, "--wait=0"), "the TLS flags", "certificate")
@@ -64,9 +64,9 @@ func TestDrill_WithAuthTLSAndEncryption(t *testing.T) {
 func TestDrill_FailsOnceBackupsAreDropped(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	bucket := t.TempDir()
-	config := configFor(t.TempDir())
-	config.BackupTo = urlOf(bucket)
-	member := startedWith(t, config)
+	settings := configFor(t.TempDir())
+	settings.BackupTo = urlOf(bucket)
+	member := startedWith(t, settings)
 	metrics := vacant(t)
 	drill := "backup verify --endpoints " + member.ClientAddr().String()
 	out := says(t, drill, bucket, "-w=json")
@@ -85,8 +85,8 @@ func TestDrill_FailsOnceBackupsAreDropped(t *testing.T) {
 	mentions(t, refuses(t, drill, damaged), series+"/base/", "Move that object")
 
 	succeed(t, member.Close(t.Context()))
-	config.BackupTo = ""
-	at := startedWith(t, config).ClientAddr().String()
+	settings.BackupTo = ""
+	at := startedWith(t, settings).ClientAddr().String()
 	drill = "backup verify --wait=1s --endpoints " + at
 	succeed(t, errorOf(clientOf(t, at, "").Put(t.Context(), "k", "v")))
 	mentions(t, refuses(t, drill, bucket, "--metrics-file", metrics), "outdated", "all members have")
@@ -106,20 +106,20 @@ func TestDrill_SkipsUnusableEndpoints(t *testing.T) {
 	old := grpc.NewServer()
 	go old.Serve(listener)
 	defer old.Stop()
-	config := configFor(t.TempDir())
-	config.BackupTo = urlOf(t.TempDir())
-	mentions(t, refuses(t, "backup verify --endpoints", addresses[0], config.BackupTo), "older detcd")
-	all := strings.Join(append(addresses, startedWith(t, config).ClientAddr().String()), ",")
-	mentions(t, says(t, "backup verify --endpoints", all, config.BackupTo), drillPassed)
+	settings := configFor(t.TempDir())
+	settings.BackupTo = urlOf(t.TempDir())
+	mentions(t, refuses(t, "backup verify --endpoints", addresses[0], settings.BackupTo), "older detcd")
+	all := strings.Join(append(addresses, startedWith(t, settings).ClientAddr().String()), ",")
+	mentions(t, says(t, "backup verify --endpoints", all, settings.BackupTo), drillPassed)
 }
 
 func TestDrill_OfAShadow(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	bucket := t.TempDir()
 	ctx := t.Context()
-	source, config := sourceAndShadow(t, bucket)
+	source, settings := sourceAndShadow(t, bucket)
 	succeed(t, errorOf(source.Put(ctx, "k", "2")))
-	at := startedWith(t, config).ClientAddr().String()
+	at := startedWith(t, settings).ClientAddr().String()
 	awaitUploaded(t, bucket, 2)
 	succeed(t, errorOf(source.Grant(ctx, 3600)), errorOf(source.Put(ctx, "k", large("3"))),
 		errorOf(source.Compact(ctx, 3)), errorOf(clientOf(t, at, "").Get(ctx, "k")))

@@ -41,7 +41,7 @@ func running(t *testing.T) (*server.Server, string) {
 
 // configFor is that of a member which is alone, on free ports.
 func configFor(dir string) config.Member {
-	c := server.DefaultConfig()
+	c := config.Default()
 	c.DataDir = dir
 	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 	c.ListenPeerURLs = c.ListenClientURLs

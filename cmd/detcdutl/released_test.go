@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/netio/server"
 )
@@ -101,7 +102,7 @@ func TestReleasedData_LargeValues(t *testing.T) {
 // startReleased starts a member on a data directory, until stop is called.
 func startReleased(t *testing.T, dir string) (s *server.Server, ctx context.Context, stop func()) {
 	t.Helper()
-	c := server.DefaultConfig()
+	c := config.Default()
 	c.DataDir = dir
 	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 	c.ListenPeerURLs = c.ListenClientURLs

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/detcd/detcd/netio/apiserver/apitest"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tracing"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine"
@@ -187,7 +188,7 @@ func tracer(t *testing.T) *tracing.Tracer {
 	}
 	collector := grpc.NewServer()
 	go func() { _ = collector.Serve(l) }()
-	all, err := tracing.New(tracing.Config{Address: l.Addr().String(), PerMillion: 1e6})
+	all, err := tracing.New(config.Tracing{Address: l.Addr().String(), PerMillion: 1e6})
 	if err != nil {
 		t.Fatal(err)
 	}

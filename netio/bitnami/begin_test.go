@@ -136,7 +136,7 @@ func besideSilentPeer(t *testing.T, dataDir string) config.Member {
 	peer, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	t.Cleanup(func() { peer.Close() })
-	c := server.DefaultConfig()
+	c := config.Default()
 	c.DataDir = dataDir
 	c.Logger = zap.NewNop()
 	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}

@@ -15,6 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/discovery"
+	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/transport"
 )
@@ -63,7 +65,7 @@ func (e *Environment) bootstrapPod(c *config.Member) string {
 	}
 	// A discovery service chooses the initial members itself, and none responds before all have
 	// registered.
-	if len(pods) == 0 || c.Discovery.UsesRegistry() {
+	if len(pods) == 0 || discovery.UsesRegistry(&c.Discovery) {
 		return ""
 	}
 	if len(initial) > 1 && byOrdinal(c.Name, pods[0]) < 0 {
@@ -134,7 +136,7 @@ func (s peerStatuses) checkBootstrapPod(c *config.Member, bootstrapPod string) e
 		return fmt.Errorf("pod %s does not answer, and may have the cluster's data; start it, as "+
 			"this pod bootstraps only together with it: %w", bootstrapPod, status.err)
 	}
-	own, err := config.Flags(c).InitialMembers() // the server reports invalid flags
+	own, err := server.BootFlags(c).InitialMembers() // the server reports invalid flags
 	if err == nil && own.Cluster != status.clusterID {
 		return fmt.Errorf("pod %s has cluster ID %x, but this pod would bootstrap %x; if this "+
 			"persists, give all pods the same ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_TOKEN",

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/server"
 )
 
 // root is the name of the root user and its role.
@@ -33,14 +34,14 @@ type AuthEnabler struct {
 // clients wait until authentication is enabled, except at a shadow: that has its source's users
 // until a client promotes it. It returns nil if no password is set. Call it before the member
 // starts.
-func (e *Environment) AuthEnabler(c *config.Member) *AuthEnabler {
+func (e *Environment) AuthEnabler(c *config.Member, options *server.Options) *AuthEnabler {
 	if e == nil || e.password == "" {
 		return nil
 	}
 	p := &AuthEnabler{e.password, bufconn.Listen(connBufferBytes), c.Logger}
 	c.ClientListeners = append(c.ClientListeners, p.listener)
-	c.ExpectsAuth = true
-	c.HoldUntilAuth = len(c.Follow) == 0
+	options.ExpectsAuth = true
+	options.HoldUntilAuth = len(c.Follow) == 0
 	return p
 }
 

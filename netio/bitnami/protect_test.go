@@ -24,7 +24,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(processtest.Main(m.Run)) }
 
 func loopbackConfig(t *testing.T) config.Member {
-	c := server.DefaultConfig()
+	c := config.Default()
 	c.DataDir = t.TempDir()
 	c.Logger = zap.NewNop()
 	c.ListenPeerURLs = nil
@@ -32,9 +32,9 @@ func loopbackConfig(t *testing.T) config.Member {
 	return c
 }
 
-func startServer(t *testing.T, c config.Member) *server.Server {
+func startServer(t *testing.T, c config.Member, options server.Options) *server.Server {
 	t.Helper()
-	s, err := server.Start(c)
+	s, err := server.StartWithin(t.Context(), c, options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,8 +49,9 @@ func TestProtector_FirstClientMustLogIn(t *testing.T) {
 		t.Fatalf("error %v, warnings %q", err, e.Warnings())
 	}
 	c := loopbackConfig(t)
-	protector := e.AuthEnabler(&c)
-	s := startServer(t, c)
+	var options server.Options
+	protector := e.AuthEnabler(&c, &options)
+	s := startServer(t, c, options)
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	client, err := clientv3.New(
@@ -78,9 +79,10 @@ func TestProtector_ShadowOfAnOpenSourceServes(t *testing.T) {
 	}
 	c := loopbackConfig(t)
 	c.InitialClusterToken = "shadow"
-	c.Follow = []string{"http://" + startServer(t, loopbackConfig(t)).ClientAddr().String()}
-	protector := e.AuthEnabler(&c)
-	shadow := startServer(t, c)
+	c.Follow = []string{"http://" + startServer(t, loopbackConfig(t), server.Options{}).ClientAddr().String()}
+	var options server.Options
+	protector := e.AuthEnabler(&c, &options)
+	shadow := startServer(t, c, options)
 	go protector.Run(t.Context())
 	select {
 	case <-shadow.Ready():
@@ -96,8 +98,9 @@ func TestAdvice_OfAPasswordWithSpaces(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	const file = "secret \n"
 	c := loopbackConfig(t)
-	protector := (&Environment{password: "secret "}).AuthEnabler(&c)
-	endpoint := startServer(t, c).ClientAddr().String()
+	var options server.Options
+	protector := (&Environment{password: "secret "}).AuthEnabler(&c, &options)
+	endpoint := startServer(t, c, options).ClientAddr().String()
 	protector.Run(t.Context())
 	e, _, err := Read([]string{"ETCD_ROOT_PASSWORD_FILE=" + tempFile(t, file)})
 	if err != nil {

@@ -2,7 +2,7 @@
 // that embeds a member. Each part of netio reads its settings from here, so nothing is copied
 // between configurations.
 //
-// It imports none of its readers.
+// Users import it, so it has only settings, and imports no other package of detcd.
 package config
 
 import (
@@ -11,16 +11,10 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/detcd/detcd/netio/discovery"
-	"github.com/detcd/detcd/netio/tls"
-	"github.com/detcd/detcd/netio/tracing"
-	"github.com/detcd/detcd/node/core"
 )
 
 // Member is a member's configuration. Default returns etcd's defaults; a zero field means zero, not
-// the default. Programs write it as a literal (embed/compatible_test.go), so fields must not move
-// into nested structs.
+// the default. Programs write it as a literal, so fields must not move into nested structs.
 type Member struct {
 	// Name is the member's human-readable name. At bootstrap it must appear in InitialCluster.
 	Name string
@@ -33,12 +27,6 @@ type Member struct {
 	// ClientListeners are additional client listeners from the caller, served without TLS. The
 	// server closes them.
 	ClientListeners []net.Listener
-	// ExpectsAuth means that the caller enables authentication once the member is ready. Until
-	// then the member does not report its status to anonymous clients.
-	ExpectsAuth bool
-	// HoldUntilAuth delays readiness until authentication is enabled. Meanwhile only the in-process
-	// (bufconn) ClientListeners are served, through which the caller enables it.
-	HoldUntilAuth bool
 	// The URLs at which peers and clients reach this member.
 	AdvertisePeerURLs, AdvertiseClientURLs []url.URL
 	// ReusePort and ReuseAddress set SO_REUSEPORT and SO_REUSEADDR on the listeners.
@@ -48,7 +36,7 @@ type Member struct {
 	// directory is empty. Member and cluster ids derive from it and InitialClusterToken.
 	InitialCluster, InitialClusterToken string
 	// Discovery finds the members instead of InitialCluster.
-	Discovery discovery.Config
+	Discovery Discovery
 	// JoinExisting makes the member join a running cluster.
 	JoinExisting bool
 	// RepairFromPeers replaces a member whose data is damaged or lost by a new one, which gets its
@@ -57,33 +45,28 @@ type Member struct {
 	// UnsafeNoFsync acknowledges writes without syncing them, for tests. A crash of the machine
 	// then loses them, and may damage the data.
 	UnsafeNoFsync bool
-	// RepairCommand is the command to advise when only RepairFromPeers helps: this member's command
-	// line with that flag. It is empty if unknown.
-	RepairCommand string
-	// ReportedFlags are the command line's flags for `detcdctl report`, as --name=value. They must
-	// be safe to share.
-	ReportedFlags []string
 	// ForceNewCluster makes the member the only one of its cluster, after permanent quorum loss. It
 	// takes effect once: see node/boot/force.go.
 	ForceNewCluster bool
-	// MaxLearners and StrictReconfig are as in call.Limits.
+	// MaxLearners limits the learners. StrictReconfig refuses membership changes that would lose
+	// the quorum.
 	MaxLearners    int
 	StrictReconfig bool
 	// PromoteLearners promotes learners that have caught up, AvoidLeadership prefers other members
-	// as leader, and History configures auto-compaction. See core.Config.
+	// as leader, and History configures auto-compaction.
 	PromoteLearners bool
 	AvoidLeadership bool
-	History         core.History
+	History         History
 
 	HeartbeatInterval, ElectionTimeout time.Duration
 	PreVote                            bool
-	// CampaignAtStart is --initial-election-tick-advance. See core.Config.
+	// CampaignAtStart is --initial-election-tick-advance.
 	CampaignAtStart bool
 	// SnapshotEntries is the number of entries that triggers a snapshot, while that is small or no
 	// larger than those entries. If 0, only the WAL's growth in bytes does.
 	SnapshotEntries uint64
 	// RetainLog is how many old snapshots and WAL segments are kept, for point-in-time recovery.
-	RetainLog core.Retained
+	RetainLog Retained
 	// CatchUpEntries is how many applied entries are kept for lagging followers.
 	CatchUpEntries uint64
 
@@ -115,9 +98,9 @@ type Member struct {
 
 	// QuotaBytes bounds the stored data. 0 means etcd's 2 GiB, and negative unlimited.
 	QuotaBytes int64
-	// MemoryLimit is the process's memory limit in bytes. Data that cannot fit is not loaded
-	// (ErrMemory), and requests in flight share a part of the rest. 0 uses the cgroup limits;
-	// negative means unlimited.
+	// MemoryLimit is the process's memory limit in bytes. Data that cannot fit is not loaded,
+	// and requests in flight share a part of the rest. 0 uses the cgroup limits; negative means
+	// unlimited.
 	MemoryLimit int64
 	// MemoryBudget is the bytes that keys, small values and their history may use before small
 	// values also move to files. 0 means half of the memory limit, or else a quarter of the
@@ -152,7 +135,7 @@ type Member struct {
 	// history.
 	CompactHashCheckTime time.Duration
 
-	ClientTLS, PeerTLS tls.Config
+	ClientTLS, PeerTLS TLS
 
 	// Gateway enables the JSON gateway, Profiles pprof, and ExtensiveMetrics request latency
 	// histograms.
@@ -170,7 +153,7 @@ type Member struct {
 	CORS, HostWhitelist []string
 
 	// Tracing exports request spans to a collector, if it has an address.
-	Tracing tracing.Config
+	Tracing Tracing
 
 	// RequestLog selects the calls that Logger gets a line for: "denials", "writes" (and denials)
 	// or "all". Empty is off.

@@ -19,27 +19,21 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3discovery"
 	"go.uber.org/zap"
+
+	"github.com/detcd/detcd/netio/config"
 )
 
-// Config configures discovery. The zero Config disables it.
-type Config struct {
-	// Domain has the SRV records _etcd-server._tcp, and _etcd-server-ssl._tcp for members with TLS.
-	// Service, unless empty, is appended to the service name after a "-".
-	Domain, Service string
-	// Registry has the discovery service's endpoints, if any, and the new cluster's token.
-	Registry v3discovery.DiscoveryConfig
-}
-
 // UsesRegistry reports whether a discovery service is configured.
-func (c *Config) UsesRegistry() bool { return len(c.Registry.Endpoints) > 0 }
+func UsesRegistry(c *config.Discovery) bool { return len(c.Registry.Endpoints) > 0 }
 
 // Enabled reports whether any discovery method is configured.
-func (c *Config) Enabled() bool { return c.Domain != "" || c.UsesRegistry() }
+func Enabled(c *config.Discovery) bool { return c.Domain != "" || UsesRegistry(c) }
 
 // BySRV returns the members in the domain's SRV records, in --initial-cluster format. A record that
 // resolves to an advertised address gets the given name. The others get numbers, which may differ
 // between members: names are only informational.
-func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (string, error) {
+func BySRV(c *config.Discovery, name string, advertised []url.URL,
+	log *zap.Logger) (string, error) {
 	var found []string
 	var errs []error
 	for _, kind := range []struct{ scheme, service string }{{"https", "etcd-server-ssl"}, {"http", "etcd-server"}} {
@@ -52,7 +46,7 @@ func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (stri
 			errs = append(errs, err)
 			continue
 		}
-		if err := c.checkAllResolved(service, len(members)); err != nil {
+		if err := checkAllResolved(c, service, len(members)); err != nil {
 			return "", err
 		}
 		log.Info("found members in DNS", zap.String("service", service), zap.String("discovery-srv", c.Domain), zap.Strings("members", members))
@@ -71,7 +65,7 @@ func (c *Config) BySRV(name string, advertised []url.URL, log *zap.Logger) (stri
 
 // checkAllResolved rejects a partial member list. The library omits hosts that have no address yet,
 // and members with different lists would bootstrap different clusters.
-func (c *Config) checkAllResolved(service string, found int) error {
+func checkAllResolved(c *config.Discovery, service string, found int) error {
 	_, records, err := net.LookupSRV(service, "tcp", c.Domain)
 	if err != nil {
 		return err
@@ -103,10 +97,14 @@ func renumber(members []string, name string) string {
 // Register registers this member, and waits until the cluster size is reached or ctx is canceled.
 // It returns the members in --initial-cluster format. id is the member id that results from using
 // the registry's token as the cluster token.
-func (c *Config) Register(ctx context.Context, id uint64, name string, advertised []string, log *zap.Logger) (string, error) {
+func Register(ctx context.Context, c *config.Discovery, id uint64, name string,
+	advertised []string, log *zap.Logger) (string, error) {
 	self := make([]string, len(advertised))
 	for i, u := range advertised {
 		self[i] = name + "=" + u
+	}
+	registry := &v3discovery.DiscoveryConfig{
+		ConfigSpec: c.Registry.ConfigSpec, Token: c.Registry.Token,
 	}
 	type result struct {
 		cluster string
@@ -114,19 +112,19 @@ func (c *Config) Register(ctx context.Context, id uint64, name string, advertise
 	}
 	done := make(chan result, 1)
 	go func() { // the library cannot be canceled, so this may run until the process exits
-		cluster, err := v3discovery.JoinCluster(log, &c.Registry, types.ID(id), strings.Join(self, ","))
+		cluster, err := v3discovery.JoinCluster(log, registry, types.ID(id), strings.Join(self, ","))
 		done <- result{cluster, err}
 	}()
 	select {
 	case r := <-done:
-		return r.cluster, c.withAdvice(r.err)
+		return r.cluster, withAdvice(c, r.err)
 	case <-ctx.Done():
 		return "", fmt.Errorf("cluster discovery: %w", context.Cause(ctx))
 	}
 }
 
 // withAdvice adds a remedy to err.
-func (c *Config) withAdvice(err error) error {
+func withAdvice(c *config.Discovery, err error) error {
 	token := c.Registry.Token
 	switch {
 	case err == nil:

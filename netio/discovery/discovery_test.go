@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/discovery/dnstest"
 )
 
@@ -54,8 +55,8 @@ func TestBySRV(t *testing.T) {
 		{"nowhere.test", "", "http://127.0.0.1:2380", "", "--discovery-srv=nowhere.test"},
 	} {
 		t.Run(c.domain+c.service+" "+c.advertised, func(t *testing.T) {
-			config := Config{Domain: c.domain, Service: c.service}
-			got, err := config.BySRV("me", urls(t, c.advertised), zap.NewNop())
+			settings := config.Discovery{Domain: c.domain, Service: c.service}
+			got, err := BySRV(&settings, "me", urls(t, c.advertised), zap.NewNop())
 			if c.refused != "" {
 				if err == nil || !strings.Contains(err.Error(), c.refused) {
 					t.Errorf("%q, %v; want an error with %q", got, err, c.refused)

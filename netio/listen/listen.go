@@ -44,6 +44,23 @@ func Address(u url.URL) string {
 	return "tcp:" + u.Host
 }
 
+// FormatURLs formats URLs as strings.
+func FormatURLs(urls []url.URL) (texts []string) {
+	for i := range urls {
+		texts = append(texts, urls[i].String())
+	}
+	return texts
+}
+
+// Resolve resolves a host and port to a TCP address.
+func Resolve(hostPort string) (string, error) {
+	a, err := net.ResolveTCPAddr("tcp", hostPort)
+	if err != nil {
+		return "", err
+	}
+	return a.String(), nil
+}
+
 // RequiresTLS reports whether a URL requires TLS.
 func RequiresTLS(u url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 

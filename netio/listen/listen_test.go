@@ -16,6 +16,7 @@ import (
 
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
@@ -252,7 +253,7 @@ func TestSocketPath(t *testing.T) {
 func credentials(t *testing.T) *tls.Credentials {
 	t.Helper()
 	pair := tlstest.NewAuthority(t, "a").Issue("server", nil)
-	s, err := tls.Open(tls.Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile}, logging.NewPort(zap.NewNop()))
+	s, err := tls.Open(config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile}, logging.NewPort(zap.NewNop()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
@@ -101,7 +100,7 @@ func (s *Server) watchBootstrap(identity boot.Identity) {
 		case <-s.ctx.Done():
 			return
 		}
-		if reason := config.Flags(&s.config).DiagnoseBootstrap(bootPeers{s, s.ctx, time.Now()}, identity, s.driver.Status().Applied == 0); reason != "" {
+		if reason := s.bootFlags().DiagnoseBootstrap(bootPeers{s, s.ctx, time.Now()}, identity, s.driver.Status().Applied == 0); reason != "" {
 			s.log.Warn("cluster ID mismatch: peers belong to a different cluster than this member", zap.String("reason", reason))
 		}
 	}
@@ -119,7 +118,7 @@ func (s *Server) checkPeerURLs() {
 	v := s.driver.View()
 	self, listed := v.Member(uint64(s.self))
 	v.Release()
-	flags := config.Flags(&s.config)
+	flags := s.bootFlags()
 	advertised := flags.AdvertisePeerURLs
 	isListed := func(url string) bool { return slices.Contains(self.PeerURLs, url) }
 	if listed && flags.Reachable && !slices.ContainsFunc(advertised, isListed) {

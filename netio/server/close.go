@@ -12,7 +12,7 @@ import (
 
 // Close transfers leadership, refuses new connections, lets the calls in flight finish, and stops
 // the member. Once ctx is done, it aborts the rest as a crash would, and returns an error. No
-// acknowledged write is lost. A deadline before config.StopTimeout shortens the calls' time first.
+// acknowledged write is lost. A deadline before StopTimeout shortens the calls' time first.
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() { s.closeErr = s.close(ctx) })
 	return s.closeErr
@@ -64,7 +64,7 @@ func (s *Server) close(ctx context.Context) error {
 
 // memberStopTimeout is the part of a stop after the drain: the WAL's close, and the last upload.
 func memberStopTimeout(c *config.Member) time.Duration {
-	return config.StopTimeout(c) - node.DrainTimeout
+	return StopTimeout(c) - node.DrainTimeout
 }
 
 // drain moves leadership and clients away while Raft still runs. A member that stopped first could

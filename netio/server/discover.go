@@ -7,7 +7,8 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/discovery"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/storage/datadir"
 )
@@ -20,10 +21,10 @@ const discoveredName = "DISCOVERED"
 // discover sets InitialCluster from discovery, if that is configured.
 func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 	c := &s.config
-	if !c.Discovery.Enabled() {
+	if !discovery.Enabled(&c.Discovery) {
 		return nil
 	}
-	if c.Discovery.UsesRegistry() {
+	if discovery.UsesRegistry(&c.Discovery) {
 		if c.JoinExisting && !hasIdentity {
 			return errors.New("--discovery-endpoints cannot be used with " +
 				"--initial-cluster-state=existing: discovery only bootstraps new clusters; list " +
@@ -58,9 +59,10 @@ func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 
 func (s *Server) lookupMembers(ctx context.Context) (string, error) {
 	c := &s.config
-	if !c.Discovery.UsesRegistry() {
-		return c.Discovery.BySRV(c.Name, c.AdvertisePeerURLs, s.log)
+	if !discovery.UsesRegistry(&c.Discovery) {
+		return discovery.BySRV(&c.Discovery, c.Name, c.AdvertisePeerURLs, s.log)
 	}
-	advertised := config.Texts(c.AdvertisePeerURLs)
-	return c.Discovery.Register(ctx, uint64(core.MemberIDFor(advertised, c.InitialClusterToken)), c.Name, advertised, s.log)
+	advertised := listen.FormatURLs(c.AdvertisePeerURLs)
+	id := uint64(core.MemberIDFor(advertised, c.InitialClusterToken))
+	return discovery.Register(ctx, &c.Discovery, id, c.Name, advertised, s.log)
 }

@@ -10,11 +10,9 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/etcdserver/api/v3discovery"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
 	netioconfig "github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/discovery"
 	"github.com/detcd/detcd/netio/discovery/dnstest"
 )
 
@@ -94,8 +92,8 @@ func TestDiscovery_ByDNS(t *testing.T) {
 func TestDiscovery_ByRegistry(t *testing.T) {
 	registry := start(t, loopback(t))
 	client := dial(t, registry)
-	config := func(token string) discovery.Config {
-		return discovery.Config{Registry: v3discovery.DiscoveryConfig{Token: token, ConfigSpec: clientv3.ConfigSpec{
+	config := func(token string) netioconfig.Discovery {
+		return netioconfig.Discovery{Registry: netioconfig.Registry{Token: token, ConfigSpec: clientv3.ConfigSpec{
 			Endpoints: []string{"http://" + registry.ClientAddr().String()}, DialTimeout: 2 * time.Second, RequestTimeout: 5 * time.Second,
 			Secure: &clientv3.SecureConfig{InsecureTransport: true}, Auth: &clientv3.AuthConfig{},
 		}}}

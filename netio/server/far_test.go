@@ -39,7 +39,7 @@ func TestPeers_FarApartConnectWithALongElectionTimeout(t *testing.T) {
 	if _, err := client.MemberAddAsLearner(bounded(t), []string{secondURL}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := StartWithin(bounded(t), second)
+	s, err := StartWithin(bounded(t), second, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

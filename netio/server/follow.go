@@ -11,7 +11,6 @@ import (
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/shadowsource"
-	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/shadow"
 	"github.com/detcd/detcd/statemachine"
@@ -47,7 +46,7 @@ func openSource(c *config.Member, log *zap.Logger, runInTurn func(func())) (*sha
 	}
 	s, err := shadowsource.Open(shadowsource.Config{
 		Endpoints: c.Follow, User: c.FollowUser, PasswordFile: c.FollowPasswordFile,
-		TLS:     tls.Config{TrustedCAFile: c.FollowCACert, CertFile: c.FollowCert, KeyFile: c.FollowKey},
+		TLS:     config.TLS{TrustedCAFile: c.FollowCACert, CertFile: c.FollowCert, KeyFile: c.FollowKey},
 		Scratch: func() (port.File, error) { return disk.Scratch(c.DataDir) },
 		InTurn:  runInTurn, Logger: logging.NewPort(log),
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/listen"
+	"github.com/detcd/detcd/netio/tls"
 )
 
 // listener is a client socket and the traffic that it serves.
@@ -64,7 +65,7 @@ func openListeners(c *config.Member) (_ []listener, err error) {
 				listeners[i].plain = true
 				continue
 			}
-			certMissing := !c.ClientTLS.CanListen()
+			certMissing := !tls.CanListen(&c.ClientTLS)
 			if certMissing && t == apiserver.Metrics {
 				return errors.New("client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url")
 			}

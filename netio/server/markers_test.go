@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/membership"
 )
@@ -70,7 +71,7 @@ func addAndStart(t *testing.T, at, old *Server, c config.Member) *Server {
 		_, err := client.MemberRemove(bounded(t), uint64(old.self))
 		noError(t, err)
 	}
-	_, err := client.MemberAdd(bounded(t), config.Texts(c.AdvertisePeerURLs))
+	_, err := client.MemberAdd(bounded(t), listen.FormatURLs(c.AdvertisePeerURLs))
 	noError(t, err)
 	c.JoinExisting = true
 	return start(t, c)
@@ -283,9 +284,9 @@ func TestFirstMember_ListensOnlyAtAChosenPeerURL(t *testing.T) {
 	for host, want := range map[string]bool{
 		"localhost:2380": false, "127.0.0.1:0": false, "127.0.0.1:2380": true,
 	} {
-		c := DefaultConfig()
+		c := config.Default()
 		c.AdvertisePeerURLs = []url.URL{{Scheme: "http", Host: host}}
-		if config.Flags(&c).Reachable != want {
+		if BootFlags(&c).Reachable != want {
 			t.Errorf("%s: want %t", host, want)
 		}
 	}

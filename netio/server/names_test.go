@@ -9,4 +9,4 @@ import (
 
 const identityName = boot.IdentityName
 
-func initialMembers(c *config.Member) (boot.Identity, error) { return config.Flags(c).InitialMembers() }
+func initialMembers(c *config.Member) (boot.Identity, error) { return BootFlags(c).InitialMembers() }

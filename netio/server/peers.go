@@ -78,14 +78,14 @@ type peerSockets struct {
 // listenPeers opens the peer listeners, without accepting connections yet.
 func listenPeers(c *config.Member, log port.Logger) (s *peerSockets, err error) {
 	s = &peerSockets{}
-	if slices.ContainsFunc(c.ListenPeerURLs, listen.RequiresTLS) && !c.PeerTLS.CanListen() {
-		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", config.Texts(c.ListenPeerURLs))
+	if slices.ContainsFunc(c.ListenPeerURLs, listen.RequiresTLS) && !tls.CanListen(&c.PeerTLS) {
+		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", listen.FormatURLs(c.ListenPeerURLs))
 	}
 	s.tls, err = tls.OpenPeer(c.PeerTLS, log)
 	if err != nil {
 		return nil, err
 	}
-	s.listeners, err = transport.Listen(config.Texts(c.ListenPeerURLs), s.tls, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
+	s.listeners, err = transport.Listen(listen.FormatURLs(c.ListenPeerURLs), s.tls, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
 	return s, err
 }
 
@@ -110,7 +110,7 @@ func localAddr(c *config.Member, log port.Logger) net.IP {
 			return ip
 		}
 	}
-	log.Log(port.Warn, "unable to set a member local address due to lack of suitable local addresses", "advertise-peer-urls", config.Texts(c.AdvertisePeerURLs))
+	log.Log(port.Warn, "unable to set a member local address due to lack of suitable local addresses", "advertise-peer-urls", listen.FormatURLs(c.AdvertisePeerURLs))
 	return nil
 }
 
@@ -125,7 +125,7 @@ func (s *Server) openPeers(cluster uint64, log port.Logger) {
 		listeners[i] = latchedListener{listeners[i], g}
 	}
 	t := transport.New(transport.Config{
-		Self: s.self, Cluster: cluster, URLs: config.Texts(c.AdvertisePeerURLs), MemberListRequest: s.encodedMemberList,
+		Self: s.self, Cluster: cluster, URLs: listen.FormatURLs(c.AdvertisePeerURLs), MemberListRequest: s.encodedMemberList,
 		HTTPHandler: &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList, timeSeries: s.recorder.Numbers}, Replace: s.handleReplace,
 		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, PeerConnected: d.PeerConnected, Gone: d.Gone,
 		Logger: log, MaxPendingConns: s.descriptors.MaxPendingConns, LocalAddr: localAddr(c, log),

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -25,7 +25,7 @@ func TestRequestLog_NamesTheCertificatesUser(t *testing.T) {
 	c.Logger = zap.New(core)
 	c.RequestLog = "writes"
 	c.ListenClientURLs[0].Scheme = "https"
-	c.ClientTLS = tls.Config{
+	c.ClientTLS = config.TLS{
 		CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true,
 	}
 	s := start(t, c)

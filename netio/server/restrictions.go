@@ -62,7 +62,7 @@ func CheckTLS(c *config.Member) error {
 
 // restriction returns the flag of one of c's rules about remote certificates, or "" if it has none.
 // The flags' names begin with one of two prefixes.
-func restriction(c *tls.Config, short, long string) string {
+func restriction(c *config.TLS, short, long string) string {
 	switch {
 	case c.ClientCertAuth:
 		return short + "client-cert-auth"

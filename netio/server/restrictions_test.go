@@ -16,7 +16,6 @@ import (
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -41,8 +40,8 @@ func TestStart_RefusesRestrictionsWithoutEffect(t *testing.T) {
 	}
 }
 
-func mutualTLS(ca *tlstest.Authority, own tlstest.Pair, crl string) tls.Config {
-	return tls.Config{CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: ca.File,
+func mutualTLS(ca *tlstest.Authority, own tlstest.Pair, crl string) config.TLS {
+	return config.TLS{CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: ca.File,
 		CRLFile: crl}
 }
 

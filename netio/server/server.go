@@ -29,6 +29,7 @@ import (
 	"github.com/detcd/detcd/netio/disk/volume"
 	"github.com/detcd/detcd/netio/driver"
 	"github.com/detcd/detcd/netio/etcddir"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/netio/server/events"
@@ -50,10 +51,6 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// DefaultConfig returns etcd's defaults: a single member on the loopback interface, with its data
-// in ./default.etcd.
-func DefaultConfig() config.Member { return config.Default() }
-
 // Errors of Start.
 var (
 	// ErrMemory means that the member's data does not fit into memory. Nothing was changed.
@@ -65,6 +62,7 @@ var (
 // Server is a running member.
 type Server struct {
 	config      config.Member
+	options     Options
 	log         *zap.Logger
 	self        port.MemberID
 	dir         *disk.Dir
@@ -105,13 +103,15 @@ type Server struct {
 // Start starts a member. When it returns, the sockets are open and the member runs. Clients are
 // served only once it is Ready, which takes a quorum. A member that joins a running cluster first
 // waits for a peer to respond.
-func Start(c config.Member) (_ *Server, err error) { return StartWithin(context.Background(), c) }
+func Start(c config.Member) (*Server, error) {
+	return StartWithin(context.Background(), c, Options{})
+}
 
 // StartWithin is like Start, but gives up if ctx is done before the member runs.
-func StartWithin(ctx context.Context, c config.Member) (*Server, error) {
-	s, err := startOnce(ctx, c, nil)
+func StartWithin(ctx context.Context, c config.Member, options Options) (*Server, error) {
+	s, err := startOnce(ctx, c, options, nil)
 	if needsRepair(&c, err) {
-		return startOnce(ctx, c, err)
+		return startOnce(ctx, c, options, err)
 	}
 	return s, err
 }
@@ -123,7 +123,8 @@ func needsRepair(c *config.Member, err error) bool {
 
 // startOnce makes one attempt to start. prevErr is the repairable error of the previous attempt, or
 // nil.
-func startOnce(ctx context.Context, c config.Member, prevErr error) (_ *Server, err error) {
+func startOnce(ctx context.Context, c config.Member, options Options,
+	prevErr error) (_ *Server, err error) {
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
@@ -131,6 +132,7 @@ func startOnce(ctx context.Context, c config.Member, prevErr error) (_ *Server, 
 	lines := &logging.Lines{Unredacted: recent.Core()}
 	c.Logger = lines.Wrap(c.Logger)
 	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
+	s.options = options
 	s.joined = make(chan struct{})
 	s.ready = make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -181,7 +183,7 @@ func startOnce(ctx context.Context, c config.Member, prevErr error) (_ *Server, 
 	}
 	if c.Tracing.Address != "" {
 		c.Tracing.Instance = cmp.Or(c.Tracing.Instance, c.Name)
-		c.Tracing.Logger = s.log
+		c.Tracing.Logger = cmp.Or(c.Tracing.Logger, s.log)
 		s.tracer, err = tracing.New(c.Tracing)
 		if err != nil {
 			return nil, err
@@ -217,7 +219,7 @@ func startOnce(ctx context.Context, c config.Member, prevErr error) (_ *Server, 
 // prepareStart sets s.startup.
 func (s *Server) prepareStart(ctx context.Context) {
 	s.startup = &boot.Start{
-		Flags: *config.Flags(&s.config), FileSystem: disk.System, Peers: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
+		Flags: *s.bootFlags(), FileSystem: disk.System, Peers: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
 		MissingMount: volume.MissingMount,
 		Resources: offline.Resources{
 			Limits:  core.Limits{StoreBytes: s.memory.Budget()},
@@ -259,7 +261,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 	nodeConfig := core.Config{
 		RunID:           rand.Uint64(),
 		Name:            c.Name,
-		ClientURLs:      config.Texts(c.AdvertiseClientURLs),
+		ClientURLs:      listen.FormatURLs(c.AdvertiseClientURLs),
 		StrictReconfig:  c.StrictReconfig,
 		TickInterval:    c.HeartbeatInterval,
 		ElectionTicks:   electionTicks(c),
@@ -269,13 +271,13 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		PromoteLearners: c.PromoteLearners,
 		AvoidLeadership: c.AvoidLeadership,
 		CampaignAtStart: c.CampaignAtStart,
-		History:         c.History,
+		History:         core.History(c.History),
 		AlarmQuota:      alarmQuota(c),
 		QuotaBytes:      quotaBytes(c),
 		CompareInterval: c.CorruptCheckTime,
 		ScrubInterval:   c.CorruptCheckTime,
 		CompareHistory:  c.CompactHashCheckTime,
-		RetainLog:       c.RetainLog,
+		RetainLog:       core.Retained(c.RetainLog),
 		BackupKeep:      c.BackupKeep,
 		FollowCompare:   c.FollowCompare,
 		ExtraOpenFiles:  s.descriptors.ValueFiles,
@@ -338,6 +340,7 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 	s.metrics.RegisterMember(member)
 	s.recorder = recorder.New(recorder.Source{
 		Member: member, Metrics: s.metrics, Config: c, Descriptors: s.descriptors, Lines: lines,
+		Flags:  s.options.ReportedFlags,
 		Events: s.events.All, Turns: &s.turns, Starting: func() bool { return !s.serving.Load() },
 		PeerRoundTrip: func(url string, r *http.Request) (*http.Response, error) {
 			return s.peers.PeerRoundTrip(url, r)
@@ -352,7 +355,7 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 			Member: *c, Admitter: latch, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
 			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		},
-		HealthTimeout: config.RequestTimeout(c), Starting: s.progress.describe,
+		HealthTimeout: requestTimeout(c), Starting: s.progress.describe,
 		Stuck: s.watchdog.Err, Vars: s.debugVars,
 	}, s.driver)
 	if err != nil {

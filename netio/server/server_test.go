@@ -21,7 +21,6 @@ import (
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/storage/datadir"
 )
@@ -29,7 +28,7 @@ import (
 // loopback is the configuration of a single member with data of its own, on free ports.
 func loopback(t *testing.T) config.Member {
 	t.Helper()
-	c := DefaultConfig()
+	c := config.Default()
 	c.DataDir = t.TempDir()
 	c.ListenClientURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 	c.ListenPeerURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
@@ -179,7 +178,7 @@ func TestServer_ClientsNeedACertificate(t *testing.T) {
 	c.ListenClientURLs[0].Scheme = "https"
 	a := tlstest.NewAuthority(t, "a")
 	own, client := a.Issue("server", nil), a.Issue("client", nil)
-	c.ClientTLS = tls.Config{CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true}
+	c.ClientTLS = config.TLS{CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true}
 	s := start(t, c)
 	get := func(shown ...cryptotls.Certificate) error {
 		web := http.Client{Transport: &http.Transport{TLSClientConfig: &cryptotls.Config{RootCAs: a.Pool(), Certificates: shown}}}
@@ -262,7 +261,7 @@ func TestStart_GivesBackWhatItTook(t *testing.T) {
 
 func TestInitialMembers(t *testing.T) {
 	base := func() *config.Member {
-		c := DefaultConfig()
+		c := config.Default()
 		c.Name = "a"
 		c.AdvertisePeerURLs = []url.URL{{Scheme: "http", Host: "h1:2380"}}
 		c.InitialCluster = "a=http://h1:2380,b=http://h2:2380"

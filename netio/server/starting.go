@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/apiserver"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
@@ -20,7 +21,7 @@ const diagnosticsElectionTimeouts = 3
 // awaitJoined waits until the member has joined its cluster, and returns false if the server closes
 // first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
 func (s *Server) awaitJoined() bool {
-	timeout := cmp.Or(s.config.ElectionTimeout, DefaultConfig().ElectionTimeout)
+	timeout := cmp.Or(s.config.ElectionTimeout, config.Default().ElectionTimeout)
 	ticker := time.NewTicker(diagnosticsElectionTimeouts * timeout)
 	defer ticker.Stop()
 	for {
@@ -46,9 +47,9 @@ func (s *Server) awaitJoined() bool {
 	}
 }
 
-// awaitAuth implements Config.HoldUntilAuth. It returns false if the server closes first.
+// awaitAuth implements Options.HoldUntilAuth. It returns false if the server closes first.
 func (s *Server) awaitAuth() bool {
-	if !s.config.HoldUntilAuth {
+	if !s.options.HoldUntilAuth {
 		return true
 	}
 	for i := range s.listeners {
@@ -96,5 +97,5 @@ func (s *Server) canAuthenticate(v *statemachine.View) bool {
 	// Once root exists, the next entry may have enabled authentication. Its commit index need not
 	// have reached this member's WAL.
 	_, hasRoot := v.UserRoles("root")
-	return !hasRoot && !s.config.ExpectsAuth && !s.config.HoldUntilAuth
+	return !hasRoot && !s.options.ExpectsAuth && !s.options.HoldUntilAuth
 }

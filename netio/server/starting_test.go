@@ -59,8 +59,10 @@ func (o *outage) stop() {
 	}
 }
 
-func (o *outage) restart(c config.Member) *Server {
-	s, err := Start(c)
+func (o *outage) restart(c config.Member) *Server { return o.restartWith(c, Options{}) }
+
+func (o *outage) restartWith(c config.Member, options Options) *Server {
+	s, err := StartWithin(o.ctx, c, options)
 	o.must(s, err)
 	o.Cleanup(func() { _ = s.Close(cancelledContext()) })
 	return s
@@ -212,11 +214,10 @@ func TestStarting_Authenticates(t *testing.T) {
 				o.must(dial(t, o.servers[1]).AuthEnable(o.ctx))
 			case "empty state":
 				c.DataDir = t.TempDir()
-			case "chart":
-				c.ExpectsAuth = true
 			}
 			o.stop()
-			inspect := inspectpb.NewInspectClient(o.connect(o.restart(c), diagnosticMark))
+			s := o.restartWith(c, Options{ExpectsAuth: name == "chart"})
+			inspect := inspectpb.NewInspectClient(o.connect(s, diagnosticMark))
 			if _, err := inspect.Report(o.ctx, &inspectpb.ReportRequest{}); !errors.Is(err, want) {
 				t.Errorf("anonymous report: got %v, want %v", err, want)
 			}
@@ -260,9 +261,8 @@ func TestStarting_HoldsClientsUntilAuthIsEnabled(t *testing.T) {
 	o.stop()
 	inProcess := bufconn.Listen(64 << 10)
 	c := o.servers[0].config
-	c.HoldUntilAuth = true
 	c.ClientListeners = []net.Listener{inProcess}
-	s := o.restart(c)
+	s := o.restartWith(c, Options{HoldUntilAuth: true})
 	put := &pb.PutRequest{Key: []byte("key")}
 	diagnostic := pb.NewKVClient(o.connect(s, diagnosticMark))
 	mustRefuse := func(client pb.KVClient, want error) {

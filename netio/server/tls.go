@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
@@ -30,7 +31,7 @@ func (s *Server) openTLS() (err error) {
 
 // warnUnusedTLS warns, as etcd does, that plaintext URLs ignore the TLS settings. The operator may
 // believe that they are secured.
-func (s *Server) warnUnusedTLS(key string, c *tls.Config, urls []url.URL) {
+func (s *Server) warnUnusedTLS(key string, c *config.TLS, urls []url.URL) {
 	for _, u := range urls {
 		if listen.RequiresTLS(u) {
 			continue

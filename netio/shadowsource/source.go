@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/port"
 )
@@ -31,7 +32,7 @@ type Config struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
 	// TLS is for the endpoints with https or unixs.
-	TLS tls.Config
+	TLS config.TLS
 	// User, unless empty, logs in with the password in PasswordFile, which is reread at each login.
 	User, PasswordFile string
 	// Scratch creates a temporary file that is deleted when it is closed or the process exits.

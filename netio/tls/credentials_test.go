@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/port"
 )
@@ -41,7 +42,7 @@ func (l *logbook) take() []string {
 	return lines
 }
 
-func open(t *testing.T, c Config) (*Credentials, *logbook) {
+func open(t *testing.T, c config.TLS) (*Credentials, *logbook) {
 	t.Helper()
 	log := &logbook{}
 	s, err := Open(c, log)
@@ -108,8 +109,8 @@ func showing(p tlstest.Pair, trusts *tlstest.Authority) *tls.Config {
 	return &tls.Config{RootCAs: trusts.Pool(), GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }}
 }
 
-func of(p tlstest.Pair, a *tlstest.Authority) Config {
-	return Config{CertFile: p.CertFile, KeyFile: p.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true}
+func of(p tlstest.Pair, a *tlstest.Authority) config.TLS {
+	return config.TLS{CertFile: p.CertFile, KeyFile: p.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true}
 }
 
 func TestCredentials_WhoeverBreaksARuleIsRefused(t *testing.T) {
@@ -121,7 +122,7 @@ func TestCredentials_WhoeverBreaksARuleIsRefused(t *testing.T) {
 	elsewhere := func(c *x509.Certificate) { c.IPAddresses = []net.IP{net.IPv4(192, 0, 2, 1)} }
 	anywhere := func(c *x509.Certificate) { c.IPAddresses = nil }
 	for name, c := range map[string]struct {
-		rule   func(*Config)
+		rule   func(*config.TLS)
 		client tlstest.Pair
 		want   string // in the server's error; empty: it is served
 	}{
@@ -131,19 +132,19 @@ func TestCredentials_WhoeverBreaksARuleIsRefused(t *testing.T) {
 		"only for servers": {nil, ours.Issue("client", func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }),
 			"x509: certificate specifies an incompatible key usage"},
 
-		"not revoked":      {func(c *Config) { c.CRLFile = crl }, member, ""},
-		"revoked":          {func(c *Config) { c.CRLFile = crl }, revoked, fmt.Sprintf("certificate serial %x revoked", revoked.Cert.SerialNumber)},
-		"of an allowed CN": {func(c *Config) { c.AllowedCNs = []string{"other", "member"} }, member, ""},
-		"of another CN":    {func(c *Config) { c.AllowedCNs = []string{"other"} }, member, "client certificate authentication failed"},
-		"of an allowed host": {func(c *Config) { c.AllowedHostnames = []string{"b.example", "a.example"} },
+		"not revoked":      {func(c *config.TLS) { c.CRLFile = crl }, member, ""},
+		"revoked":          {func(c *config.TLS) { c.CRLFile = crl }, revoked, fmt.Sprintf("certificate serial %x revoked", revoked.Cert.SerialNumber)},
+		"of an allowed CN": {func(c *config.TLS) { c.AllowedCNs = []string{"other", "member"} }, member, ""},
+		"of another CN":    {func(c *config.TLS) { c.AllowedCNs = []string{"other"} }, member, "client certificate authentication failed"},
+		"of an allowed host": {func(c *config.TLS) { c.AllowedHostnames = []string{"b.example", "a.example"} },
 			ours.Issue("", func(c *x509.Certificate) { c.DNSNames = []string{"*.example"} }), ""},
-		"of another host": {func(c *Config) { c.AllowedHostnames = []string{"a.example"} }, member, "client certificate authentication failed"},
+		"of another host": {func(c *config.TLS) { c.AllowedHostnames = []string{"a.example"} }, member, "client certificate authentication failed"},
 
-		"for its address":      {func(c *Config) { c.CheckAddress = true }, member, ""},
-		"for no address":       {func(c *Config) { c.CheckAddress = true }, ours.Issue("", anywhere), ""},
-		"for another address":  {func(c *Config) { c.CheckAddress = true }, ours.Issue("", elsewhere), `"127.0.0.1" does not match any`},
+		"for its address":      {func(c *config.TLS) { c.CheckAddress = true }, member, ""},
+		"for no address":       {func(c *config.TLS) { c.CheckAddress = true }, ours.Issue("", anywhere), ""},
+		"for another address":  {func(c *config.TLS) { c.CheckAddress = true }, ours.Issue("", elsewhere), `"127.0.0.1" does not match any`},
 		"its address is moot":  {nil, ours.Issue("", elsewhere), ""},
-		"for the host it's on": {func(c *Config) { c.CheckAddress = true }, ours.Issue("", func(c *x509.Certificate) { c.IPAddresses, c.DNSNames = nil, []string{"localhost"} }), ""},
+		"for the host it's on": {func(c *config.TLS) { c.CheckAddress = true }, ours.Issue("", func(c *x509.Certificate) { c.IPAddresses, c.DNSNames = nil, []string{"localhost"} }), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			config := of(member, ours)
@@ -179,11 +180,11 @@ func TestCredentials_AnonymousClientsAreServedUnlessACertificateIsAskedFor(t *te
 	a := tlstest.NewAuthority(t, "a")
 	pair := a.Issue("server", nil)
 	anonymous := func() func(context.Context, net.Conn) (*Conn, error) { return with(&tls.Config{RootCAs: a.Pool()}) }
-	s, _ := open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, CheckAddress: true})
+	s, _ := open(t, config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, CheckAddress: true})
 	if served, dialled := meet(t, s, anonymous()); served != nil || dialled != nil {
 		t.Errorf("%v, %v", served, dialled)
 	}
-	s, _ = open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: a.File})
+	s, _ = open(t, config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: a.File})
 	if served, dialled := meet(t, s, anonymous()); served == nil || dialled == nil {
 		t.Error("a client without a certificate is served")
 	}
@@ -194,7 +195,7 @@ func TestCredentials_FilesAreExchangedWhileTheyAreInUse(t *testing.T) {
 	old, young := tlstest.NewAuthority(t, "old"), tlstest.NewAuthority(t, "young")
 	first, second := old.Issue("first", nil), young.Issue("second", nil)
 	dir := t.TempDir()
-	c := Config{CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), TrustedCAFile: filepath.Join(dir, "ca"), CRLFile: filepath.Join(dir, "crl")}
+	c := config.TLS{CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), TrustedCAFile: filepath.Join(dir, "ca"), CRLFile: filepath.Join(dir, "crl")}
 	use := func(p tlstest.Pair) {
 		tlstest.Copy(t, p.CertFile, c.CertFile)
 		tlstest.Copy(t, p.KeyFile, c.KeyFile)
@@ -308,7 +309,7 @@ func TestCredentials_AnEarlierSessionIsNoWayRoundTheRules(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		t.Run(tls.VersionName(version), func(t *testing.T) {
 			dir := t.TempDir()
-			c := Config{CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), TrustedCAFile: filepath.Join(dir, "ca"), CRLFile: filepath.Join(dir, "crl"), MaxVersion: version}
+			c := config.TLS{CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), TrustedCAFile: filepath.Join(dir, "ca"), CRLFile: filepath.Join(dir, "crl"), MaxVersion: version}
 			use := func(p tlstest.Pair) {
 				tlstest.Copy(t, p.CertFile, c.CertFile)
 				tlstest.Copy(t, p.KeyFile, c.KeyFile)
@@ -375,7 +376,7 @@ func TestCredentials_VersionsAndCipherSuites(t *testing.T) {
 		{0, 0, []uint16{chosen}, &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{chosen}}, true},
 		{0, 0, []uint16{chosen}, &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{other}}, false},
 	} {
-		s, _ := open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, MinVersion: c.min, MaxVersion: c.max, CipherSuites: c.suites})
+		s, _ := open(t, config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, MinVersion: c.min, MaxVersion: c.max, CipherSuites: c.suites})
 		c.client.RootCAs = a.Pool()
 		if served, dialled := meet(t, s, with(c.client)); (served == nil && dialled == nil) != c.good {
 			t.Errorf("versions %x to %x, suites %x, client %x to %x with %x: %v, %v", c.min, c.max, c.suites, c.client.MinVersion, c.client.MaxVersion, c.client.CipherSuites, served, dialled)
@@ -391,7 +392,7 @@ func TestOpen_SaysWhatIsWrong(t *testing.T) {
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for want, c := range map[string]Config{
+	for want, c := range map[string]config.TLS{
 		"KeyFile and CertFile must both be present":                {CertFile: one.CertFile},
 		"ClientKeyFile and ClientCertFile must both be present":    {DialKeyFile: one.KeyFile},
 		"AllowedCNs and AllowedHostnames are mutually exclusive":   {AllowedCNs: []string{"a"}, AllowedHostnames: []string{"b"}},
@@ -433,7 +434,7 @@ func TestSelfSign_MakesACertificateOnceAndAgainWhenItIsOfNoUse(t *testing.T) {
 	dir := t.TempDir()
 	began := func() []byte {
 		t.Helper()
-		s, _ := open(t, Config{Auto: true, AutoYears: 1})
+		s, _ := open(t, config.TLS{Auto: true, AutoYears: 1})
 		if err := s.SelfSign(dir, []string{"127.0.0.1:1", "localhost:1"}); err != nil {
 			t.Fatal(err)
 		}
@@ -441,7 +442,7 @@ func TestSelfSign_MakesACertificateOnceAndAgainWhenItIsOfNoUse(t *testing.T) {
 			t.Fatal(served, dialled)
 		}
 		// Who has the certificate can check it.
-		trusting, _ := open(t, Config{TrustedCAFile: filepath.Join(dir, "cert.pem")})
+		trusting, _ := open(t, config.TLS{TrustedCAFile: filepath.Join(dir, "cert.pem")})
 		if served, dialled := meet(t, s, as(trusting)); served != nil || dialled != nil {
 			t.Fatal(served, dialled)
 		}
@@ -465,7 +466,7 @@ func TestSelfSign_MakesACertificateOnceAndAgainWhenItIsOfNoUse(t *testing.T) {
 			t.Errorf("%s: it is still used", name)
 		}
 	}
-	s, _ := open(t, Config{Auto: true})
+	s, _ := open(t, config.TLS{Auto: true})
 	if err := s.SelfSign(t.TempDir(), nil); err == nil {
 		t.Error("a certificate for 0 years was made")
 	}
@@ -475,11 +476,11 @@ func TestSelfSign_MakesACertificateOnceAndAgainWhenItIsOfNoUse(t *testing.T) {
 func TestSelfSign_GivenCertificatesStillCount(t *testing.T) {
 	a, other := tlstest.NewAuthority(t, "a"), tlstest.NewAuthority(t, "other")
 	pair, foreign := a.Issue("a", nil), other.Issue("other", nil)
-	s, _ := open(t, Config{CertFile: pair.CertFile, KeyFile: pair.KeyFile, Auto: true, AutoYears: 1})
+	s, _ := open(t, config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, Auto: true, AutoYears: 1})
 	if err := s.SelfSign(t.TempDir(), nil); err != nil {
 		t.Fatal(err)
 	}
-	server, _ := open(t, Config{CertFile: foreign.CertFile, KeyFile: foreign.KeyFile})
+	server, _ := open(t, config.TLS{CertFile: foreign.CertFile, KeyFile: foreign.KeyFile})
 	_, dialled := meet(t, server, as(s))
 	var refused *tls.CertificateVerificationError
 	if !errors.As(dialled, &refused) {

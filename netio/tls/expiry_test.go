@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -17,15 +18,15 @@ func TestExpires_IsWhenTheFirstOneEnds(t *testing.T) {
 	short, long := authority.Issue("short", lasting(time.Hour)), authority.Issue("long", lasting(1000*time.Hour))
 	foreign := stranger.Issue("foreign", lasting(1000*time.Hour))
 	for name, c := range map[string]struct {
-		config Config
+		config config.TLS
 		want   time.Time
 	}{
-		"the one that is shown":            {Config{CertFile: short.CertFile, KeyFile: short.KeyFile, TrustedCAFile: authority.File}, short.Cert.NotAfter},
-		"the one for dialling":             {Config{CertFile: long.CertFile, KeyFile: long.KeyFile, DialCertFile: short.CertFile, DialKeyFile: short.KeyFile}, short.Cert.NotAfter},
-		"the authority":                    {Config{CertFile: long.CertFile, KeyFile: long.KeyFile, TrustedCAFile: authority.File}, authority.Cert.NotAfter},
-		"another one's authority":          {Config{CertFile: foreign.CertFile, KeyFile: foreign.KeyFile, TrustedCAFile: authority.File}, foreign.Cert.NotAfter},
-		"no authority that could be asked": {Config{CertFile: long.CertFile, KeyFile: long.KeyFile}, long.Cert.NotAfter},
-		"none is shown":                    {Config{TrustedCAFile: authority.File}, time.Time{}},
+		"the one that is shown":            {config.TLS{CertFile: short.CertFile, KeyFile: short.KeyFile, TrustedCAFile: authority.File}, short.Cert.NotAfter},
+		"the one for dialling":             {config.TLS{CertFile: long.CertFile, KeyFile: long.KeyFile, DialCertFile: short.CertFile, DialKeyFile: short.KeyFile}, short.Cert.NotAfter},
+		"the authority":                    {config.TLS{CertFile: long.CertFile, KeyFile: long.KeyFile, TrustedCAFile: authority.File}, authority.Cert.NotAfter},
+		"another one's authority":          {config.TLS{CertFile: foreign.CertFile, KeyFile: foreign.KeyFile, TrustedCAFile: authority.File}, foreign.Cert.NotAfter},
+		"no authority that could be asked": {config.TLS{CertFile: long.CertFile, KeyFile: long.KeyFile}, long.Cert.NotAfter},
+		"none is shown":                    {config.TLS{TrustedCAFile: authority.File}, time.Time{}},
 	} {
 		credentials, _ := open(t, c.config)
 		if end, shown := credentials.Expires(); !end.Equal(c.want) || shown == c.want.IsZero() {
@@ -38,7 +39,7 @@ func TestExpires_IsWhenTheFirstOneEnds(t *testing.T) {
 func TestExpires_FollowsTheFiles(t *testing.T) {
 	authority := tlstest.NewAuthority(t, "ca")
 	old, renewed := authority.Issue("old", tlstest.Expired), authority.Issue("new", nil)
-	credentials, _ := open(t, Config{CertFile: old.CertFile, KeyFile: old.KeyFile, TrustedCAFile: authority.File})
+	credentials, _ := open(t, config.TLS{CertFile: old.CertFile, KeyFile: old.KeyFile, TrustedCAFile: authority.File})
 	if end, _ := credentials.Expires(); !end.Equal(old.Cert.NotAfter) {
 		t.Errorf("one that has ended: %v, want %v", end, old.Cert.NotAfter)
 	}
@@ -55,7 +56,7 @@ func TestExpires_FollowsTheFiles(t *testing.T) {
 func TestReloadFails_UntilTheFilesAreUsable(t *testing.T) {
 	authority := tlstest.NewAuthority(t, "ca")
 	own, renewed := authority.Issue("own", nil), authority.Issue("renewed", nil)
-	credentials, _ := open(t, Config{CertFile: own.CertFile, KeyFile: own.KeyFile})
+	credentials, _ := open(t, config.TLS{CertFile: own.CertFile, KeyFile: own.KeyFile})
 	for i, step := range []struct {
 		change func()
 		fails  bool

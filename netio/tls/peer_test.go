@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -16,27 +17,27 @@ func TestOpenPeer_NamelessCertificateIsNoMember(t *testing.T) {
 	ca := tlstest.NewAuthority(t, "ca")
 	member, app := ca.Issue("member", nil), ca.Issue("app", nameless)
 	for name, c := range map[string]struct {
-		adjust   func(*Config)
+		adjust   func(*config.TLS)
 		accepted bool
 	}{
-		"with the address check": {func(c *Config) { c.CheckAddress = true }, false},
-		"without it":             {func(*Config) {}, false},
-		"an allowed name":        {func(c *Config) { c.AllowedCNs = []string{"app"} }, true},
-		"the skip flag":          {func(c *Config) { c.AllowNamelessPeers = true }, true},
+		"with the address check": {func(c *config.TLS) { c.CheckAddress = true }, false},
+		"without it":             {func(*config.TLS) {}, false},
+		"an allowed name":        {func(c *config.TLS) { c.AllowedCNs = []string{"app"} }, true},
+		"the skip flag":          {func(c *config.TLS) { c.AllowNamelessPeers = true }, true},
 	} {
-		config := of(member, ca)
-		c.adjust(&config)
-		server, err := OpenPeer(config, &logbook{})
+		settings := of(member, ca)
+		c.adjust(&settings)
+		server, err := OpenPeer(settings, &logbook{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if served, _ := meet(t, server, with(showing(app, ca))); (served == nil) != c.accepted {
 			t.Errorf("%s: handshake: %v", name, served)
 		}
-		dials, serves := config, config
+		dials, serves := settings, settings
 		dials.DialCertFile, dials.DialKeyFile = app.CertFile, app.KeyFile
 		serves.CertFile, serves.KeyFile = app.CertFile, app.KeyFile
-		for _, own := range []Config{dials, serves} {
+		for _, own := range []config.TLS{dials, serves} {
 			_, err := OpenPeer(own, &logbook{})
 			if (err == nil) != c.accepted || err != nil && !strings.Contains(err.Error(), "allowed-cn") {
 				t.Errorf("%s: start: %v", name, err)

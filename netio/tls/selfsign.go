@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// SelfSign provides a self-signed certificate, if Config.Auto is set and no certificate is
+// SelfSign provides a self-signed certificate, if config.TLS.Auto is set and no certificate is
 // configured. The certificate is stored in dir, and generated at the first start. hosts are its
 // host:port names.
 func (cr *Credentials) SelfSign(dir string, hosts []string) error {

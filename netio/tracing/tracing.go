@@ -28,22 +28,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
-
-// Config configures the export of spans.
-type Config struct {
-	// Address is the collector's host:port, for OTLP over gRPC without TLS.
-	Address string
-	// Service is the same for all members, and Instance unique to each.
-	Service, Instance string
-	// PerMillion is the sampling rate for new traces. Requests that the client traces are always
-	// traced.
-	PerMillion int64
-	// Logger, if not nil, receives export failures.
-	Logger *zap.Logger
-}
 
 // Tracer creates spans. A nil Tracer creates none.
 type Tracer struct {
@@ -55,7 +43,7 @@ type Tracer struct {
 const exportLogInterval = 10 * time.Second
 
 // New returns a tracer. It does not wait for the collector, which may start later.
-func New(c Config) (*Tracer, error) {
+func New(c config.Tracing) (*Tracer, error) {
 	client, err := otlptracegrpc.New(context.Background(), otlptracegrpc.WithInsecure(), otlptracegrpc.WithEndpoint(c.Address))
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"testing"
 
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/port"
@@ -12,7 +13,7 @@ import (
 // credentials are those of a member that has this certificate, and takes others of the same authority.
 func credentials(t *testing.T, a *tlstest.Authority, own tlstest.Pair) *tls.Credentials {
 	t.Helper()
-	s, err := tls.Open(tls.Config{CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true}, &logbook{})
+	s, err := tls.Open(config.TLS{CertFile: own.CertFile, KeyFile: own.KeyFile, TrustedCAFile: a.File, ClientCertAuth: true}, &logbook{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ type Call struct {
 
 // ErrDrop, returned by a hook of [Host.Intercept], loses the request or the response, and breaks
 // its connection.
-var ErrDrop = live.ErrDrop
+var ErrDrop error = live.ErrDrop
 
 // Intercept passes the host's calls to a hook, until remove is called. The hook sees each request
 // before the member executes it, including each request of a stream. It sees a successful unary

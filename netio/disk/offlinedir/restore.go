@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/server/capacity"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/core"
@@ -51,8 +51,12 @@ type RestoreResult struct {
 // from the same backup, with the same flags. The backup is not changed. After an error, nothing is
 // left of the directory.
 func RestoreBackup(opts RestoreOptions) (result RestoreResult, err error) {
-	c := config.Member{Name: opts.Name, InitialCluster: opts.InitialCluster, InitialClusterToken: opts.InitialClusterToken, AdvertisePeerURLs: opts.AdvertisePeerURLs}
-	identity, err := config.Flags(&c).InitialMembers()
+	flags := boot.Flags{
+		Name: opts.Name, AdvertisePeerURLs: listen.FormatURLs(opts.AdvertisePeerURLs),
+		InitialCluster: opts.InitialCluster, InitialClusterToken: opts.InitialClusterToken,
+		Resolve: listen.Resolve,
+	}
+	identity, err := flags.InitialMembers()
 	if err != nil {
 		return result, err
 	}

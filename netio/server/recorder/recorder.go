@@ -29,6 +29,7 @@ type Source struct {
 	*metrics.Member
 	Metrics     *metrics.Metrics
 	Config      *config.Member
+	Flags       []string // as --name=value, and safe to share
 	Descriptors *capacity.Descriptors
 	Lines       *logging.Lines // the end of the server log
 	Turns       *Turns

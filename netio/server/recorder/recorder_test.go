@@ -18,7 +18,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/config"
-	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -211,7 +210,7 @@ func TestSettings_HaveNoTexts(t *testing.T) {
 	var c config.Member
 	fill(reflect.ValueOf(&c).Elem())
 	c.ListenClientURLs = []url.URL{{Scheme: "https", Host: secret}}
-	c.ClientTLS = tls.Config{CertFile: secret, ClientCertAuth: true}
+	c.ClientTLS = config.TLS{CertFile: secret, ClientCertAuth: true}
 	var text strings.Builder
 	for _, s := range redactedSettings("", reflect.ValueOf(c)) {
 		fmt.Fprintln(&text, s.GetName(), s.GetValue())

@@ -34,7 +34,7 @@ func (r *Recorder) Report() *inspectpb.ReportResponse {
 		{Name: "format", Value: fmt.Sprint(int(status.Format))}, {Name: "role", Value: fmt.Sprint(status.Role)},
 	}
 	var flags []*inspectpb.Setting
-	for _, flag := range r.source.Config.ReportedFlags {
+	for _, flag := range r.source.Flags {
 		name, value, _ := strings.Cut(flag, "=")
 		flags = append(flags, &inspectpb.Setting{Name: name, Value: value})
 	}

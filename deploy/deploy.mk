@@ -100,7 +100,7 @@ archives: $(ARCHIVED:%=$(DIST)/%) _dist-docs ## build a .tar.gz of the binaries 
 		--transform 's|^[^/]*|detcd-$(VERSION)|' -c $$t | gzip -9n > $(DIST)/detcd_$(VERSION)_$$t.tar.gz || exit 1; done
 
 # The files in deploy/ name the image by the source's version, so the tag must match it.
-release-tag:
+release-tag: ## check that TAG is the version of the source
 	@[ "$(TAG)" = "v$(VERSION)" ] || { echo "the tag is $(TAG), but internal/build/build.go says $(VERSION): change the version there, and tag that commit" >&2; exit 1; }
 
 release: packages image archives ## build the packages, images and archives, with checksums

@@ -32,7 +32,6 @@ const sampleProfile = `mode: set
 ` + module + `node/a/a.go:7.8,10.3 2 0
 ` + module + `node/a/a.go:13.26,13.39 1 0
 ` + module + `node/a/a.go:15.13,15.26 1 0
-` + module + `node/a/a.go:18.12,18.25 1 0
 `
 
 func sampleBlocks(t *testing.T) []block {

@@ -417,6 +417,13 @@ func (s *testMember) Send(to port.MemberID, _ port.Class, payload []byte) {
 	c.deliver(s.id, to, payload)
 }
 
+// SendEncoded implements port.Network.
+func (s *testMember) SendEncoded(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	s.Send(to, class, s.Encode(size, encode))
+}
+
 // deliver has a message arrive.
 func (c *cluster) deliver(from, to port.MemberID, payload []byte) {
 	c.testMember(from).NetworkPort.Send(to, port.Normal, payload)
@@ -449,6 +456,8 @@ func (s *testMember) Log(level port.Level, msg string, _ ...any) {
 	}
 	s.lines[level] = append(s.lines[level], msg)
 }
+
+func (*testMember) Muted() bool { return false }
 
 // Damaged implements Observer.
 func (s *testMember) Damaged(file string, _ int64, repaired bool) {

@@ -3,11 +3,9 @@ package node
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -65,6 +63,14 @@ func TestTransfers_AnOlderBuildIsSentAPlainStream(t *testing.T) {
 	}
 }
 
+// unreadableState is a transfer.State on a broken disk.
+type unreadableState struct{}
+
+func (unreadableState) Read([]byte) (int, error) { return 0, errors.New("a disk of glass") }
+func (unreadableState) Close() error             { return nil }
+func (unreadableState) Permille() int            { return 0 }
+func (unreadableState) DiskReads() int           { return 0 }
+
 // A leader that can't read its own state leads on. Raft asks for a snapshot with each heartbeat; it
 // gets one when there is hope.
 func TestTransfers_AfterAReadThatFailed(t *testing.T) {
@@ -72,7 +78,7 @@ func TestTransfers_AfterAReadThatFailed(t *testing.T) {
 	l, f := c.elect(1), c.testMember(3)
 	f.cut = true
 	l.outpace()
-	unreadable := io.NopCloser(iotest.ErrReader(errors.New("a disk of glass")))
+	unreadable := unreadableState{}
 	l.turn(func() {
 		l.member.storage.Transfers().Sender().Start(f.id, 0, transfer.Snapshot{Index: 1, State: unreadable})
 	})

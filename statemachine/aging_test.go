@@ -13,6 +13,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // agingMachine is a machine whose replaced values may leave the memory.
@@ -29,7 +30,7 @@ func newAgingMachine(t rapid.TB) *agingMachine {
 }
 
 func (g *agingMachine) outside() store.External {
-	return store.External{From: 1 << 20, AgingFrom: 1, Files: &g.files}
+	return store.External{From: 1 << 20, AgingFrom: 1, Files: storetest.Files(g.files.ReadExtent)}
 }
 
 // write does what a member's lane does with aging values. done tells the machine; nil: there were

@@ -9,6 +9,7 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // memoryFiles are files of values that keep all they are given.
@@ -45,7 +46,7 @@ func (f *memoryFiles) writeOut(m *Machine) {
 func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	files := &memoryFiles{}
-	g.m.SetExternal(store.External{From: 1024, Budget: 512 << 10, SmallFrom: 256, Files: files})
+	g.m.SetExternal(store.External{From: 1024, Budget: 512 << 10, SmallFrom: 256, Files: storetest.Files(files.ReadExtent)})
 	g.m.setFormat(format.ValueFiles)
 	const keys = 5000
 	value := strings.Repeat("v", 300)
@@ -85,7 +86,7 @@ func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 func TestStore_AReadFollowsAValueThatMoves(t *testing.T) {
 	mark.Named("a value moves while it is being read from a value file").Expect(t)
 	g, files := &grown{t: t, m: New()}, &memoryFiles{}
-	g.m.SetExternal(store.External{From: 1, Files: files})
+	g.m.SetExternal(store.External{From: 1, Files: storetest.Files(files.ReadExtent)})
 	g.m.setFormat(format.ValueFiles)
 	g.put("k", "value")
 	files.writeOut(g.m)

@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // valueFiles are files of values in memory. Pieces are in files of a few; a difference is what is left
@@ -42,7 +43,6 @@ func (f *valueFiles) add(p piece) store.Extent {
 	return at
 }
 
-// ReadExtent implements store.ValueFiles.
 func (f *valueFiles) ReadExtent(at store.Extent, size int, base func() ([]byte, error)) ([]byte, error) {
 	p, ok := f.pieces[at]
 	switch {
@@ -62,7 +62,7 @@ func (f *valueFiles) ReadExtent(at store.Extent, size int, base func() ([]byte, 
 
 // outside draws which values a machine keeps outside, and whether it makes room as it is built.
 func (f *valueFiles) outside(t *rapid.T) store.External {
-	o := store.External{From: rapid.IntRange(0, 3).Draw(t, "outside from"), Files: f}
+	o := store.External{From: rapid.IntRange(0, 3).Draw(t, "outside from"), Files: storetest.Files(f.ReadExtent)}
 	if rapid.Bool().Draw(t, "small values leave") {
 		o.Budget, o.SmallFrom = 1, rapid.IntRange(1, max(1, o.From)).Draw(t, "small ones from")
 	}

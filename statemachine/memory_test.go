@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // nowhere has a machine give up its values as a member's does, and keeps none of them.
@@ -24,7 +25,7 @@ func nowhere() store.External {
 		return all
 	}
 	return store.External{
-		From: 1025, AgingFrom: 128, FilesAllowed: true, Files: &memoryFiles{}, History: 1 << 20,
+		From: 1025, AgingFrom: 128, FilesAllowed: true, Files: storetest.Files(new(memoryFiles).ReadExtent), History: 1 << 20,
 		Write:      func(v []store.Unwritten) ([]store.Extent, error) { return pieces(len(v)), nil },
 		WriteAging: func(a *store.Aging) ([]store.Extent, error) { return pieces(len(a.KeyValues())), nil },
 	}

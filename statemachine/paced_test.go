@@ -13,6 +13,8 @@ import (
 // pollCounter cancels a read at its last poll.
 type pollCounter struct{ polls, last int }
 
+func (*pollCounter) Holds(int64) {}
+
 func (p *pollCounter) Continue() bool {
 	p.polls++
 	return p.polls != p.last

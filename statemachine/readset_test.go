@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 func compareAll(result pb.Compare_CompareResult, value string) *pb.InternalRaftRequest {
@@ -105,7 +106,7 @@ func TestContested_ASecondTryCounts(t *testing.T) {
 		r = g.found(request)
 		g.put("k", "third value")
 		g.put("k2", "a new value")
-		restored, err := RestoreWith(bytes.NewReader(g.snapshot()), format.Newest, store.External{From: 5, Files: &g.files})
+		restored, err := RestoreWith(bytes.NewReader(g.snapshot()), format.Newest, store.External{From: 5, Files: storetest.Files(g.files.ReadExtent)})
 		if err != nil {
 			t.Fatal(err)
 		}

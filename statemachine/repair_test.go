@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // filedMachine is a machine whose values leave the memory when it is told so.
@@ -20,7 +21,7 @@ type filedMachine struct {
 // newFiledMachine keeps values of so many bytes or more outside of the blocks.
 func newFiledMachine(t testing.TB, from int) *filedMachine {
 	g := &filedMachine{grown: grown{t: t, m: New()}}
-	g.m.SetExternal(store.External{From: from, Files: &g.files})
+	g.m.SetExternal(store.External{From: from, Files: storetest.Files(g.files.ReadExtent)})
 	g.m.setFormat(format.Newest)
 	return g
 }

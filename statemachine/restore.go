@@ -63,9 +63,12 @@ func NewRestorer(known format.Version, o store.External) *Restorer {
 // ErrStoredValue means that a value's stored form was damaged, on its sender's disk or on this one.
 var ErrStoredValue = store.ErrStoredValue
 
-// AcceptStored allows the stored forms of SnapshotReader.ReadStored, which are written to
-// External.Files. Errors then include ErrStoredValue. It cannot be combined with SkipKeys.
-func (r *Restorer) AcceptStored() { r.builder.stored = r.builder.m.store.NewStoredIntake() }
+// AcceptStored allows the stored forms of SnapshotReader.ReadStored, which are written to files.
+// External.Files must read them. Errors then include ErrStoredValue. It cannot be combined with
+// SkipKeys.
+func (r *Restorer) AcceptStored(files store.StoredFiles) {
+	r.builder.stored = r.builder.m.store.NewStoredIntake(files)
+}
 
 // Write consumes the next chunk, and does not retain it. It may wait for the disk. Its errors are
 // those of Restore and External.Write. After an error the restorer is unusable.

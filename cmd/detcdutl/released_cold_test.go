@@ -23,6 +23,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // These releases wrote a directory and buckets like those of disktest.DiskIDs. Version 0.3.0 is
@@ -247,7 +248,7 @@ func releasedSnapshot(t *testing.T, dir string) (*statemachine.Machine, *notedFi
 	t.Cleanup(func() { must(files.Close()) })
 	noted := &notedFiles{files, map[string]map[store.Extent]bool{}}
 	mark := wal.SnapshotMark{Index: newest.Index, Term: newest.Term}
-	m, _, err := snapshot.LoadWith(d, mark, format.Newest, store.External{Files: noted})
+	m, _, err := snapshot.LoadWith(d, mark, format.Newest, store.External{Files: storetest.Files(noted.ReadExtent)})
 	must(err)
 	return m, noted
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // repairingStore is a packedStore of which all pieces but the first few are damaged. A wait repairs
@@ -35,7 +36,7 @@ func newRepairingStore(t *testing.T) *repairingStore {
 	for _, p := range s.pieces[20:] {
 		s.damaged[p] = true
 	}
-	s.Machine.SetExternal(store.External{From: 1024, Files: s})
+	s.Machine.SetExternal(store.External{From: 1024, Files: storetest.Files(s.ReadExtent)})
 	return s
 }
 

@@ -85,7 +85,7 @@ func (f *file) zeroAfter(end int64) error {
 	return nil
 }
 
-// Uncache implements port.Uncacher.
+// Uncache implements port.File.
 func (f *file) Uncache(off, n int64) { uncache(f.f, off, n) }
 
 // Size implements port.File.

@@ -41,3 +41,6 @@ func (f scratchFile) Size() (int64, error) {
 	}
 	return info.Size(), nil
 }
+
+// Uncache implements port.File.
+func (f scratchFile) Uncache(off, n int64) { uncache(f.File, off, n) }

@@ -76,6 +76,8 @@ func (w *whole) ready() bool {
 }
 
 // Send, SetPeers and SetFormats make it a port.Network, which nobody is in.
+func (w *whole) SendEncoded(port.MemberID, port.Class, int, func([]byte) []byte) {}
+
 func (w *whole) Send(port.MemberID, port.Class, []byte)   {}
 func (w *whole) SetPeers([]port.Peer)                     {}
 func (w *whole) ConnectedFor(port.MemberID) time.Duration { return 0 }
@@ -87,6 +89,8 @@ func (w *whole) Log(level port.Level, msg string, kv ...any) {
 		w.Note("%s %v", msg, kv)
 	}
 }
+
+func (*whole) Muted() bool { return false }
 
 // Failed implements core.Observer.
 func (w *whole) Failed(err error) { w.Errorf("the member failed: %v", err) }

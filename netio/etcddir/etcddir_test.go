@@ -26,6 +26,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 func put(key, value string) *pb.InternalRaftRequest {
@@ -357,7 +358,7 @@ func (lostFiles) ReadExtent(store.Extent, int, func() ([]byte, error)) ([]byte, 
 
 func TestWrite_EndsAtAValueThatCantBeRead(t *testing.T) {
 	m := begun(t)
-	m.SetExternal(store.External{From: 100, Files: lostFiles{}})
+	m.SetExternal(store.External{From: 100, Files: storetest.Files(lostFiles{}.ReadExtent)})
 	apply(m, put("large", strings.Repeat("x", 200)))
 	m.Written(m.Unwritten(0, 1<<20), []store.Extent{{File: 1, Bytes: 200}})
 	dir := t.TempDir()

@@ -150,6 +150,9 @@ func (p Port) Log(level port.Level, msg string, kv ...any) {
 	entry.Write(fields...)
 }
 
+// Muted implements port.Logger.
+func (p Port) Muted() bool { return !p.log.Core().Enabled(zapcore.InfoLevel) }
+
 // toField converts the first key and value of kv. It tolerates malformed pairs, so the line is
 // still written.
 func toField(kv []any) zap.Field {

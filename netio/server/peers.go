@@ -23,22 +23,12 @@ type peerNetwork struct {
 	latch *latch
 }
 
-var (
-	_ port.Network         = (*peerNetwork)(nil)
-	_ port.EncodingNetwork = (*peerNetwork)(nil)
-)
+var _ port.Network = (*peerNetwork)(nil)
 
 // SetPeers implements port.Network.
 func (p *peerNetwork) SetPeers(list []port.Peer) {
 	p.Transport.SetPeers(list)
 	p.latch.open()
-}
-
-// SendEncoded implements port.EncodingNetwork.
-func (p *peerNetwork) SendEncoded(
-	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
-) {
-	p.EncodeAndSend(to, class, size, encode)
 }
 
 // latch is a latch that opens once and stays open.

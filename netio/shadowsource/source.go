@@ -59,10 +59,7 @@ type Source struct {
 	maxUnfragmentedBytes int
 }
 
-var (
-	_ port.Source       = (*Source)(nil)
-	_ port.ProbeChecker = (*Source)(nil)
-)
+var _ port.Source = (*Source)(nil)
 
 // Open validates the configuration and reads its files. Its errors contain no secrets.
 func Open(c Config) (*Source, error) {
@@ -114,7 +111,7 @@ func (s *Source) Close() {
 	}
 }
 
-// Logins counts the tokens obtained. Each shows that the source had authentication enabled.
+// Logins implements port.Source.
 func (s *Source) Logins() (n uint64) {
 	for _, e := range s.endpoints {
 		n += e.auth.tokens.Load()

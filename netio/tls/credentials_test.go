@@ -33,6 +33,8 @@ func (l *logbook) Log(level port.Level, msg string, kv ...any) {
 	l.lines = append(l.lines, fmt.Sprint(level, " ", msg, " ", fmt.Sprintln(kv...)))
 }
 
+func (*logbook) Muted() bool { return false }
+
 // take returns the lines since the last call.
 func (l *logbook) take() []string {
 	l.mu.Lock()

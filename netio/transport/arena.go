@@ -11,7 +11,7 @@ const (
 	maxArenaBytes = 512 << 10
 )
 
-// arena holds the messages for one peer that EncodeAndSend has built, so that they leave no
+// arena holds the messages for one peer that SendEncoded has built, so that they leave no
 // garbage.
 //
 // The peer owns it, and peer.mu guards it. A message is in use until the writer has copied its last

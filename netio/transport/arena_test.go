@@ -10,11 +10,11 @@ import (
 )
 
 func encodeAndSend(t *Transport, to port.MemberID, class port.Class, message []byte) {
-	t.EncodeAndSend(to, class, len(message), func(b []byte) []byte { return append(b, message...) })
+	t.SendEncoded(to, class, len(message), func(b []byte) []byte { return append(b, message...) })
 }
 
 // Bursts overflow the arena and the socket's buffer, and the pauses between them reset the arena.
-func TestEncodeAndSend_MessagesArriveIntact(t *testing.T) {
+func TestSendEncoded_MessagesArriveIntact(t *testing.T) {
 	authority := tlstest.NewAuthority(t, "members")
 	own := credentials(t, authority, authority.Issue("member", nil))
 	for scheme, secure := range map[string]*tls.Credentials{"http": nil, "https": own} {

@@ -103,6 +103,8 @@ func (l *logbook) Log(level port.Level, msg string, kv ...any) {
 	l.lines = append(l.lines, fmt.Sprint(append([]any{int(level), " ", msg, " "}, kv...)...))
 }
 
+func (*logbook) Muted() bool { return false }
+
 func (l *logbook) all() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

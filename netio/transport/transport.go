@@ -174,9 +174,8 @@ func (t *Transport) Send(to port.MemberID, class port.Class, payload []byte) {
 	}
 }
 
-// EncodeAndSend is port.EncodingNetwork.SendEncoded. It has another name, so that a type that
-// embeds the transport and overrides Send still sees all messages.
-func (t *Transport) EncodeAndSend(
+// SendEncoded implements port.Network.
+func (t *Transport) SendEncoded(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {
 	if p := t.recipient(to); p != nil {

@@ -32,6 +32,7 @@ const newID = 9
 
 func (*twoPeers) Prepare() error                 { return nil }
 func (*twoPeers) Log(port.Level, string, ...any) {}
+func (*twoPeers) Muted() bool                    { return false }
 func (p *twoPeers) Now() port.Instant            { return p.round }
 
 func (p *twoPeers) Wait(time.Duration) error {

@@ -38,7 +38,7 @@ func (l *raftLogger) Debugf(string, ...any) {}
 func (l *raftLogger) Info(v ...any) { l.write(port.Info, fmt.Sprint(v...)) }
 
 func (l *raftLogger) Infof(f string, v ...any) {
-	if log, ok := l.log.(port.MutedLogger); ok && log.Muted() {
+	if l.log.Muted() {
 		return
 	}
 	// This line is normal with asynchronous storage writes, and too frequent to format.

@@ -14,6 +14,8 @@ func (r *recordingLogger) Log(level port.Level, message string, _ ...any) {
 	*r = append(*r, fmt.Sprint(level, " ", message))
 }
 
+func (*recordingLogger) Muted() bool { return false }
+
 // A repeated line is logged with exponential backoff, and with its count. A new line is always
 // logged.
 func TestRaftLogger_RepeatedLinesBackOff(t *testing.T) {

@@ -116,13 +116,13 @@ func (s sealer) Send(to port.MemberID, class port.Class, payload []byte) {
 	s.Network.Send(to, class, payload)
 }
 
-// SendEncoded implements port.EncodingNetwork. size must include wire.SealBytes, and the message
+// SendEncoded implements port.Network. size must include wire.SealBytes, and the message
 // must not be a probe.
 func (s sealer) SendEncoded(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {
 	id := uint64(s.history.id)
-	port.SendEncoded(s.Network, to, class, size, func(b []byte) []byte {
+	s.Network.SendEncoded(to, class, size, func(b []byte) []byte {
 		if id == 0 {
 			return encode(b)
 		}

@@ -43,6 +43,7 @@ func stored(t *testing.T, keys ...string) *Backup {
 type silent struct{}
 
 func (silent) Log(port.Level, string, ...any) {}
+func (silent) Muted() bool                    { return true }
 
 func dataOn(log, snapshots *world.Disk) *Data {
 	return &Data{

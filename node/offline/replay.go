@@ -108,11 +108,26 @@ func (r *replay) valueStorage() store.External {
 }
 
 // ReadExtent implements store.ValueFiles.
-func (r *replay) ReadExtent(p store.Extent, size int, base func() ([]byte, error)) (kv []byte, err error) {
+func (r *replay) ReadExtent(p store.Extent, size int, base func() ([]byte, error)) ([]byte, error) {
+	return r.read(p, func() ([]byte, error) { return r.files.ReadExtent(p, size, base) })
+}
+
+// ReadPacked implements store.ValueFiles.
+func (r *replay) ReadPacked(p store.Extent, size int, base func() ([]byte, error)) ([]byte, error) {
+	return r.read(p, func() ([]byte, error) { return r.files.ReadPacked(p, size, base) })
+}
+
+// Unpack implements store.ValueFiles.
+func (r *replay) Unpack(to, packed []byte, size int) ([]byte, error) {
+	return r.files.Unpack(to, packed, size)
+}
+
+// read reads an extent from scratch, or else from the member's files.
+func (r *replay) read(p store.Extent, fromFiles func() ([]byte, error)) (kv []byte, err error) {
 	if r.scratch.contains(p) {
 		kv, err = r.scratch.read(p)
 	} else {
-		kv, err = r.files.ReadExtent(p, size, base)
+		kv, err = fromFiles()
 	}
 	if err != nil && !errors.Is(err, wal.ErrCorrupt) {
 		r.readErr = err

@@ -68,6 +68,10 @@ type Network interface {
 	// that. The network takes ownership of payload, and neither side may modify it. Send does not
 	// block and reports no error. A message to an unknown or unreachable peer is lost.
 	Send(to MemberID, class Class, payload []byte)
+	// SendEncoded is Send for the message that encode appends to an empty buffer with a capacity of
+	// size. The network lends the buffer, and reuses it. It calls encode at most once, before it
+	// returns. encode must neither keep the buffer nor call the network.
+	SendEncoded(to MemberID, class Class, size int, encode func([]byte) []byte)
 	// SetPeers sets the members and their peer URLs, after each change. The network stops sending
 	// to unlisted members, and closes their connections. It does not block.
 	//
@@ -140,22 +144,11 @@ type File interface {
 	// Sync makes content and size durable. After a failure the file's content is unknown, and the
 	// member must stop.
 	Sync() error
+	// Uncache requests that the n bytes at off are next read from the disk, and not from the page
+	// cache. It is a hint, and blocks like a read.
+	Uncache(off, n int64)
 	// Close closes the file. It makes nothing durable.
 	Close() error
-}
-
-// Uncacher is a File that can evict its data from the page cache.
-type Uncacher interface {
-	// Uncache requests that the n bytes at off are next read from the disk. It is a hint, and
-	// blocks like a read.
-	Uncache(off, n int64)
-}
-
-// Uncache calls f.Uncache, if f is an Uncacher.
-func Uncache(f File, off, n int64) {
-	if u, ok := f.(Uncacher); ok {
-		u.Uncache(off, n)
-	}
 }
 
 // Errors that every Disk returns, possibly wrapped.
@@ -187,10 +180,6 @@ const (
 // booleans, errors or Stringers.
 type Logger interface {
 	Log(level Level, msg string, kv ...any)
-}
-
-// MutedLogger is a Logger that may drop all lines, so that callers can skip formatting them.
-type MutedLogger interface {
-	Logger
+	// Muted reports whether all lines below Warn are dropped, so that callers need not format them.
 	Muted() bool
 }

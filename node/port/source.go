@@ -11,8 +11,7 @@ import (
 // Source is a client for the cluster that a shadow replicates, using etcd's client API. An endpoint
 // is one of the configured ones. No method blocks. Each done is called once, in a later turn,
 // unless the member has stopped. Errors are safe to log, and have the source's gRPC status if it
-// responded. The port authenticates by itself; an optional method, Logins() uint64, counts its
-// logins.
+// responded. The port authenticates by itself.
 type Source interface {
 	// Ask makes one call to one endpoint, without retries. It times out after SourceTimeout,
 	// except for HashKV. The request is one of: RangeRequest, StatusRequest, MemberListRequest,
@@ -25,12 +24,10 @@ type Source interface {
 	Snapshot(endpoint string, done func(SourceFile, error))
 	// Probe reports whether an endpoint refuses connections. A timeout is not a refusal.
 	Probe(endpoint string, done func(refused bool))
-}
-
-// ProbeChecker is a Source whose endpoints can have several addresses.
-type ProbeChecker interface {
 	// CheckProbe reports why Probe would find no refusal if the endpoint's member stopped now.
 	CheckProbe(endpoint string, done func(error))
+	// Logins counts the tokens obtained. Each shows that the source had authentication enabled.
+	Logins() uint64
 }
 
 // SourceTimeout is the timeout of Source.Ask.

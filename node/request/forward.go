@@ -22,7 +22,7 @@ func ForwardedBatch(payload []byte) []byte {
 }
 
 func (f forward) send(n port.Network, leader port.MemberID, class port.Class) {
-	port.SendEncoded(n, leader, class, 1+8+len(f.batch)+wire.SealBytes, f.append)
+	n.SendEncoded(leader, class, 1+8+len(f.batch)+wire.SealBytes, f.append)
 }
 
 func (f forward) append(b []byte) []byte {

@@ -154,7 +154,10 @@ func (r *rig) pass(d time.Duration) {
 	}
 }
 
+func (r *rig) Logins() uint64 { return 0 }
+
 func (r *rig) Log(port.Level, string, ...any) {}
+func (*rig) Muted() bool                      { return false }
 
 func (r *rig) Run(work, done func()) {
 	r.later(work)

@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
@@ -130,16 +129,15 @@ func (l *Leader) preflight(done func(obstacles []string, err error)) {
 // checkProbes lists the members whose stop the fence could not observe. A promotion would freeze
 // the source, and then wait for them in vain.
 func (l *Leader) checkProbes(done func(obstacles []string)) {
-	checker, ok := l.Source.(port.ProbeChecker)
 	members := l.state().Source.Members
-	if !ok || len(members) == 0 {
+	if len(members) == 0 {
 		done(nil)
 		return
 	}
 	reasons := make([]string, len(members))
 	pending := len(members)
 	for i, m := range members {
-		checker.CheckProbe(m.Endpoint, func(err error) {
+		l.Source.CheckProbe(m.Endpoint, func(err error) {
 			if err != nil {
 				reasons[i] = fmt.Sprintf("the shadow could not see source member %s stop, as %v: fix "+
 					"the name or the route, or use an IP address in --follow", describeMember(m), err)

@@ -160,21 +160,22 @@ func (l *Leader) proposeLeases(step uint64, leases []logentry.Lease, done func(e
 	next()
 }
 
-var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
+var (
+	markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
+	markLoginNoticed = mark.Rare("a login shows a shadow that its source has enabled authentication")
+)
 
 // syncUsersIfDue is time-based, because every call that reports on users adds to etcd's Raft log. A
 // successful login shows sooner that authentication was enabled.
 func (l *Leader) syncUsersIfDue(step uint64, done func(error)) {
-	var logins uint64
-	if counter, ok := l.Source.(interface{ Logins() uint64 }); ok {
-		logins = counter.Logins()
-	}
+	logins := l.Source.Logins()
 	newlyEnabled := logins != l.loginsAtUserSync && !l.state().Users.Enabled
 	backlogNext := l.feed == nil && l.farBehind()
 	if backlogNext || !newlyEnabled && l.Now().Sub(l.usersSyncedAt) < l.Compare {
 		done(nil)
 		return
 	}
+	markLoginNoticed.HitIf(newlyEnabled)
 	l.syncUsers(step, then(done, func() {
 		l.loginsAtUserSync = logins
 		done(nil)

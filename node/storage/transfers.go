@@ -223,16 +223,16 @@ func (t *Transfers) Take(index, term uint64) *transfer.Arrived {
 // Now implements transfer.Leader and transfer.Follower.
 func (t *Transfers) Now() port.Instant { return t.env.Now() }
 
-// Send implements transfer.Leader and transfer.Follower.
+// Send implements transfer.Follower.
 func (t *Transfers) Send(to port.MemberID, class port.Class, payload []byte) {
 	t.ports.Network.Send(to, class, payload)
 }
 
-// SendEncoded implements port.EncodingNetwork, for the sender's chunks.
+// SendEncoded implements transfer.Leader, for the sender's chunks.
 func (t *Transfers) SendEncoded(
 	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
 ) {
-	port.SendEncoded(t.ports.Network, to, class, size+wire.SealBytes, encode)
+	t.ports.Network.SendEncoded(to, class, size+wire.SealBytes, encode)
 }
 
 // Sent implements transfer.Leader.
@@ -309,7 +309,7 @@ func (t *Transfers) Begin(o *transfer.Offer) transfer.Intake {
 	}
 	t.discardSpool()
 	if o.Stored {
-		in.restorer.AcceptStored()
+		in.restorer.AcceptStored(in.files)
 	} else if t.lacksMemory() {
 		t.spool = &spool{
 			ingest:       in,

@@ -8,13 +8,14 @@ import (
 
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // A brief step tells what is at hand. It leaves values on the disk, and watches that catch up, to
 // the next whole step.
 func TestStream_StepsBriefly(t *testing.T) {
 	w, files := newWorld(t), &spoilt{}
-	w.local.SetExternal(store.External{From: 100, Files: files})
+	w.local.SetExternal(store.External{From: 100, Files: storetest.Files(files.ReadExtent)})
 	large := strings.Repeat("v", 200)
 	w.put("small", "old")
 	w.put("large", large)

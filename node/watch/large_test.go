@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 // client has watched them with prev_kv, and has not stepped since.
 func largeDelete(t *testing.T, o watch.Options, watches ...*pb.WatchCreateRequest) (*client, *spoilt) {
 	w, files := newWorld(t), &spoilt{}
-	w.local.SetExternal(store.External{From: 100, Files: files})
+	w.local.SetExternal(store.External{From: 100, Files: storetest.Files(files.ReadExtent)})
 	for i := range largeKeys {
 		w.put(fmt.Sprintf("k/%02d", i), strings.Repeat(fmt.Sprintf("%02d", i), 100))
 	}
@@ -134,7 +135,7 @@ func TestLarge_WaitsForDamagedValuesBeforeItBegins(t *testing.T) {
 		awaited = append(awaited, done)
 	}}, &pb.WatchCreateRequest{})
 	damaged := 0
-	c.w.local.SetExternal(store.External{From: 100, Files: files, Damaged: func(*store.ValueError) { damaged++ }})
+	c.w.local.SetExternal(store.External{From: 100, Files: storetest.Files(files.ReadExtent), Damaged: func(*store.ValueError) { damaged++ }})
 	files.damaged = true
 	if out := c.drain(); len(out) > 0 || len(awaited) != 1 || damaged != largeKeys {
 		t.Fatalf("%d responses, %d waits, %d values are known to be damaged", len(out), len(awaited), damaged)

@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // spoilt are files of values that can be damaged.
@@ -41,7 +42,7 @@ func (f *spoilt) take(m *statemachine.Machine) {
 func TestStream_WaitsForADamagedValue(t *testing.T) {
 	for _, mended := range []bool{true, false} {
 		w, files := newWorld(t), &spoilt{}
-		w.local.SetExternal(store.External{From: 100, Files: files})
+		w.local.SetExternal(store.External{From: 100, Files: storetest.Files(files.ReadExtent)})
 		value := strings.Repeat("v", 200)
 		w.put("large", value)
 		w.catchUp()

@@ -48,10 +48,10 @@ func EncodeRaft(m *raftpb.Message) []byte {
 	return appendRaft(make([]byte, 0, raftSize(m)+SealBytes), m)
 }
 
-// SendEntries sends a MsgApp, in a buffer of the network's if that has any.
+// SendEntries sends a MsgApp, in a buffer that the network lends.
 func SendEntries(n port.Network, m *raftpb.Message) {
 	encode := func(b []byte) []byte { return appendRaft(b, m) }
-	port.SendEncoded(n, port.MemberID(m.GetTo()), RaftClass(m), raftSize(m)+SealBytes, encode)
+	n.SendEncoded(port.MemberID(m.GetTo()), RaftClass(m), raftSize(m)+SealBytes, encode)
 }
 
 // raftSize returns the number of bytes that appendRaft appends.

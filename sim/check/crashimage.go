@@ -312,7 +312,7 @@ func (c *memberCopy) Failed(err error) { c.exitErr = err }
 // Log implements port.Logger.
 func (c *memberCopy) Log(port.Level, string, ...any) {}
 
-// Muted implements port.MutedLogger.
+// Muted implements port.Logger.
 func (c *memberCopy) Muted() bool { return true }
 
 // copyNetwork records the peers that a copy sets.

@@ -35,6 +35,13 @@ func (n *network) Send(to port.MemberID, class port.Class, payload []byte) {
 	notify(on.Sent, m)
 }
 
+// SendEncoded implements port.Network.
+func (n *network) SendEncoded(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	n.Send(to, class, n.Encode(size, encode))
+}
+
 // SetPeers implements port.Network.
 func (n *network) SetPeers(peers []port.Peer) {
 	notify2(n.process.Replica.Cluster.On.Peers, n.process, peers)

@@ -262,7 +262,7 @@ func (s *Replica) Logger() port.Logger { return logger{s} }
 
 type logger struct{ *Replica }
 
-// Muted implements port.MutedLogger.
+// Muted implements port.Logger.
 func (l logger) Muted() bool { return !l.Cluster.Story.Telling }
 
 // Log implements port.Logger.

@@ -3,8 +3,6 @@ package world
 import (
 	"bytes"
 	"slices"
-
-	"github.com/detcd/detcd/node/port"
 )
 
 // This file models the page cache of Linux with ext4 after a failed fsync (Rebello et al., "Can
@@ -73,7 +71,5 @@ func (in *inode) evictedData() []byte {
 	return c.data
 }
 
-// Uncache implements port.Uncacher.
+// Uncache implements port.File.
 func (h *handle) Uncache(off, n int64) { h.ino.evict(off, off+n) }
-
-var _ port.Uncacher = (*handle)(nil)

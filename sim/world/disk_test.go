@@ -217,7 +217,7 @@ func TestDisk_AFailedSyncLeavesWhatALossOfPowerWould(t *testing.T) {
 			t.Fatal("the page cache does not show the write any more")
 		}
 		durable := d.Durable().(readOnlyDisk).files
-		port.Uncache(f, 0, 100)
+		f.Uncache(0, 100)
 		if content(t, d, "f")[0] != 'x' {
 			lost++
 		}
@@ -239,7 +239,7 @@ func TestDisk_AWriteAfterAFailedSyncSavesItsSector(t *testing.T) {
 		_ = f.Sync() // fails
 		mustWrite(t, f, []byte("y"), 1)
 		must(t, f.Sync())
-		if port.Uncache(f, 0, 100); string(content(t, d, "f")[:2]) != "xy" {
+		if f.Uncache(0, 100); string(content(t, d, "f")[:2]) != "xy" {
 			t.Fatalf("seed %d: the disk has %q", seed, content(t, d, "f")[:2])
 		}
 	}

@@ -211,6 +211,9 @@ func (f *readOnlyFile) WriteAt([]byte, int64) (int, error) { return 0, errReadOn
 // Size implements port.File.
 func (f *readOnlyFile) Size() (int64, error) { return int64(len(f.data)), nil }
 
+// Uncache implements port.File.
+func (f *readOnlyFile) Uncache(_, _ int64) {}
+
 // Close implements port.File.
 func (f *readOnlyFile) Close() error { return nil }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world/prng"
 )
@@ -30,6 +31,7 @@ type Net struct {
 	exitRNG     *prng.Source // draws when peers notice an exit; nil if they never do
 	ways        *Routes      // nil if messages are routed by member id
 	lastArrival int64        // see Arrives
+	lent        []byte       // see NetworkPort.Encode
 }
 
 type link struct {
@@ -234,6 +236,25 @@ func (n *Net) Call(h *Host) {
 			return
 		}
 	}
+}
+
+// SendEncoded implements port.Network. A type that embeds the port and overrides Send must
+// override this method too, with Encode.
+func (d *NetworkPort) SendEncoded(
+	to port.MemberID, class port.Class, size int, encode func([]byte) []byte,
+) {
+	d.Send(to, class, d.Encode(size, encode))
+}
+
+// Encode returns the message that encode appends to a lent buffer. Like the transport, it then
+// recycles the buffer and lends it again, so a member that keeps it finds other bytes there.
+func (d *NetworkPort) Encode(size int, encode func([]byte) []byte) []byte {
+	n := d.host.w.net
+	n.lent = slices.Grow(n.lent, size)
+	buffer := n.lent[:size:size]
+	message := slices.Clone(encode(buffer[:0]))
+	mark.Recycle(buffer)
+	return message
 }
 
 // Send sends a message.

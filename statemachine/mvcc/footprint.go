@@ -19,7 +19,6 @@ func (r *RangeResult) Footprint(packed bool) Footprint {
 	if r.keysOnly || !r.external {
 		return f
 	}
-	packed = packed && r.store.CanPack()
 	f.Bytes += int64(len(r.versions)) * loadBytes
 	for _, v := range r.versions {
 		size, loaded := v.Size(), r.store.LoadedBytes(v, packed)

@@ -9,14 +9,10 @@ import (
 // errCanceled is returned by a read that its Pacer has cancelled.
 var errCanceled = errors.New("statemachine: the read was cancelled")
 
-// Poller decides whether a long read continues.
+// Poller decides whether a long read continues, and accounts for its memory.
 type Poller interface {
 	// Continue may suspend the read, and cancels it by returning false.
 	Continue() bool
-}
-
-// memoryObserver is implemented by a Poller that accounts for the memory of a suspended read.
-type memoryObserver interface {
 	// Holds reports how much the read's version lists and sort keys take now.
 	Holds(bytes int64)
 }
@@ -65,11 +61,8 @@ func (p *Pacer) poll() bool {
 
 // hold reports the memory of the range that is being collected or sorted.
 func (p *Pacer) hold(bytes int) {
-	if p == nil {
-		return
-	}
-	if observer, ok := p.Poller.(memoryObserver); ok {
-		observer.Holds(p.kept + int64(bytes))
+	if p != nil {
+		p.Poller.Holds(p.kept + int64(bytes))
 	}
 }
 

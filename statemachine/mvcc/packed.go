@@ -9,7 +9,7 @@ import "cmp"
 
 // LoadPacked is like Load, but may leave values compressed; see Packed.
 func (r *RangeResult) LoadPacked() (err error) {
-	if !r.store.CanPack() || r.keysOnly || !r.external {
+	if r.keysOnly || !r.external {
 		return r.Load()
 	}
 	loaded := make([][]byte, len(r.versions))

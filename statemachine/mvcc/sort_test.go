@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // memoryFile is a value file in memory. A piece's offset is its index.
@@ -36,7 +37,7 @@ func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
 	size := 2 * prefixBudget.Get() / count
 	var file memoryFile
 	s := store.New()
-	s.SetExternal(store.External{From: 1, Files: &file, FilesAllowed: true})
+	s.SetExternal(store.External{From: 1, Files: storetest.Files(file.ReadExtent), FilesAllowed: true})
 	ks := New(s)
 	var values []string
 	for i := range count {

@@ -243,7 +243,7 @@ func (ext *externalValues) read(slot uint32) ([]byte, error) {
 	return ext.readWith(ext.Files.ReadExtent, slot)
 }
 
-// extentReader is ValueFiles.ReadExtent, or PackedFiles.ReadPacked.
+// extentReader is ValueFiles.ReadExtent, or ValueFiles.ReadPacked.
 type extentReader func(p Extent, size int, base func() ([]byte, error)) ([]byte, error)
 
 // readWith is like read, but uses readPiece. It retries if the value moves during a failed read.

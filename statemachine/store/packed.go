@@ -8,26 +8,11 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 )
 
-// PackedFiles are ValueFiles that can return pieces without decompressing them.
-type PackedFiles interface {
-	// ReadPacked is like ReadExtent, but verifies and returns a compressed piece as it is stored.
-	// Only such a result is shorter than size.
-	ReadPacked(p Extent, size int, base func() ([]byte, error)) ([]byte, error)
-	// Unpack appends the decompressed key-value, of size bytes. It reads no file.
-	Unpack(to, packed []byte, size int) ([]byte, error)
-}
-
 var markLeftPacked = mark.Rare("a value of a large response stays compressed until it is sent")
 
-// CanPack reports whether the value files implement PackedFiles.
-func (s *Store) CanPack() bool {
-	_, ok := s.external.Files.(PackedFiles)
-	return ok
-}
-
-// LoadPacked sets bodies[i] to the key-value of each external versions[i]. It requires CanPack, and
-// may wait for the disk. packed reports whether some are still compressed; those are shorter than
-// their version's Size. firstErr is a ValueError.
+// LoadPacked sets bodies[i] to the key-value of each external versions[i]. It may wait for the
+// disk. packed reports whether some are still compressed; those are shorter than their version's
+// Size. firstErr is a ValueError.
 func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, firstErr error) {
 	return s.LoadPackedWhile(versions, bodies, func(*Version) bool { return true })
 }
@@ -36,7 +21,7 @@ func (s *Store) LoadPacked(versions []*Version, bodies [][]byte) (packed bool, f
 func (s *Store) LoadPackedWhile(
 	versions []*Version, bodies [][]byte, proceed func(*Version) bool,
 ) (packed bool, firstErr error) {
-	files := s.external.Files.(PackedFiles)
+	files := s.external.Files
 	for _, p := range s.inFileOrder(versions) {
 		v := versions[p.index]
 		if !proceed(v) {
@@ -83,7 +68,7 @@ func (s *Store) inFileOrder(versions []*Version) (pieces []indexedExtent) {
 // file. Its error is a ValueError.
 func (s *Store) Unpack(dst []byte, v *Version, packed []byte) ([]byte, error) {
 	start := len(dst)
-	dst, err := s.external.Files.(PackedFiles).Unpack(dst, packed, v.Size())
+	dst, err := s.external.Files.Unpack(dst, packed, v.Size())
 	if err != nil {
 		return nil, s.verify(v, nil, err)
 	}

@@ -18,7 +18,8 @@ import (
 // Fields without a size are varints. base is the revision of a delta's base, or 0. Only a delta has
 // the last field. The receiver decodes each value once, to verify it.
 
-// StoredFiles are ValueFiles that take the stored forms of another member's values.
+// StoredFiles is the side of a member's value files that takes the stored forms of another
+// member's values.
 type StoredFiles interface {
 	// DecodeStored appends the key-value, of size bytes, of a stored form that is not a delta.
 	DecodeStored(dst, stored []byte, size int) ([]byte, error)
@@ -71,12 +72,8 @@ type StoredIntake struct {
 	unverified int
 }
 
-// NewStoredIntake returns nil if the store's files take no stored forms.
-func (s *Store) NewStoredIntake() *StoredIntake {
-	files, ok := s.external.Files.(StoredFiles)
-	if !ok {
-		return nil
-	}
+// NewStoredIntake returns an intake that writes to files, which External.Files must read.
+func (s *Store) NewStoredIntake(files StoredFiles) *StoredIntake {
 	return &StoredIntake{store: s, files: files}
 }
 

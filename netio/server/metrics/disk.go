@@ -99,9 +99,6 @@ func (f *observedFile) Sync() error {
 	return err
 }
 
-// Uncache implements port.Uncacher.
-func (f *observedFile) Uncache(off, n int64) { port.Uncache(f.File, off, n) }
-
 // Close implements port.File.
 func (f *observedFile) Close() error {
 	if f.disk.onClose != nil && f.written.Load() && strings.HasPrefix(f.name, snapshotPrefix) {
@@ -109,6 +106,3 @@ func (f *observedFile) Close() error {
 	}
 	return f.File.Close()
 }
-
-// Uncache implements port.Uncacher.
-func (f yieldingFile) Uncache(off, n int64) { port.Uncache(f.File, off, n) }

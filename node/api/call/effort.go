@@ -124,7 +124,10 @@ func (o *Outcome) continueFunc(timeout time.Duration) inspect.ContinueFunc {
 }
 
 // poller is implemented by a Pace that can also suspend or cancel any other read.
-type poller interface{ Continue() bool }
+type poller interface {
+	Continue() bool
+	Holds(bytes int64)
+}
 
 // startPacer makes the call's reads poll its Pace, each time they have done Limits.LongWorkBytes. That
 // includes reads that are not Long, as the estimate ignores deleted keys and past revisions.

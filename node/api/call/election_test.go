@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/statemachine/store"
+	"github.com/detcd/detcd/statemachine/store/storetest"
 )
 
 // said is what came of a call, in words.
@@ -348,7 +349,7 @@ func (damagedFiles) ReadExtent(store.Extent, int, func() ([]byte, error)) ([]byt
 func TestElection_NeedsNoValuesToQueueUp(t *testing.T) {
 	c := newCluster(t, 1)
 	m := c.members[0]
-	m.machine.SetExternal(store.External{From: 1, Files: damagedFiles{}})
+	m.machine.SetExternal(store.External{From: 1, Files: storetest.Files(damagedFiles{}.ReadExtent)})
 	c.grant(1, 60)
 	c.grant(2, 60)
 	answers := func(lease int64) *string {
@@ -383,7 +384,7 @@ func (f *countedFiles) ReadExtent(store.Extent, int, func() ([]byte, error)) ([]
 func TestObserve_ReadsNoValueInATurn(t *testing.T) {
 	c := newCluster(t, 1)
 	m, files := c.members[0], &countedFiles{}
-	m.machine.SetExternal(store.External{From: 1, Files: files})
+	m.machine.SetExternal(store.External{From: 1, Files: storetest.Files(files.ReadExtent)})
 	c.append(putKey("n/1", "large"))
 	c.settle()
 	values := m.machine.Unwritten(0, 1<<20)

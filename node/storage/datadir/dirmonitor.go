@@ -50,10 +50,9 @@ type OpenFile interface {
 	// unlinked.
 	Written() bool
 	Deleted() bool
+	// Truncated reports whether another process has truncated it.
+	Truncated() bool
 }
-
-// sizedFile is an OpenFile that can detect truncation by another process.
-type sizedFile interface{ Truncated() bool }
 
 // ErrFilesMissing means that a member's files are no longer as it left them: they were deleted, moved,
 // unmounted, replaced or mounted over, or its WAL was truncated. The errors of Look wrap it.
@@ -127,7 +126,7 @@ func (h *DirMonitor) Locate() (check func() error) {
 
 func checkSizes(files []OpenFile) error {
 	for _, f := range files {
-		if sized, ok := f.(sizedFile); ok && sized.Truncated() {
+		if f.Truncated() {
 			return errTruncated
 		}
 	}

@@ -52,7 +52,7 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 	}
 	r := s.reader
 	if r == nil {
-		port.Uncache(f, 0, limit)
+		f.Uncache(0, limit)
 		r = &Reader{file: f, name: name, crc: newChecksummer(s.index, s.term), block: s.block}
 		if err = r.readHeader(s.index, s.term); err != nil {
 			return true, asCorruptError(r, err)
@@ -60,7 +60,7 @@ func (s *Scrubber) Next(limit int64) (done bool, err error) {
 		s.reader = r
 	}
 	r.file = f
-	port.Uncache(f, r.offset, limit)
+	f.Uncache(r.offset, limit)
 	for from := r.offset; r.offset-from < limit; {
 		if err := r.advance(); errors.Is(err, io.EOF) {
 			return true, nil

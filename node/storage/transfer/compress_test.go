@@ -204,6 +204,7 @@ func (s *smallForms) Read(b []byte) (int, error) {
 }
 
 func (s *smallForms) DiskReads() int { return s.bytes / 200 }
+func (*smallForms) Permille() int    { return 0 }
 
 // A window of stored forms takes thousands of disk reads, and outlasts the timeouts on a slow disk.
 func TestSource_BoundsTheDiskReadsOfAJob(t *testing.T) {

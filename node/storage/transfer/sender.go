@@ -30,8 +30,8 @@ func extraTicks(chunks uint32) time.Duration { return 10 * time.Duration(min(chu
 type Leader interface {
 	// Now returns the time of the current turn.
 	Now() port.Instant
-	// Send is port.Network.Send.
-	Send(to port.MemberID, class port.Class, payload []byte)
+	// SendEncoded is port.Network.SendEncoded.
+	SendEncoded(to port.MemberID, class port.Class, size int, encode func([]byte) []byte)
 	// Sent is called when a transfer ends: the follower has the snapshot, rejected it or timed out,
 	// or the leader's state was unreadable. It is not called for a transfer that Stop ends, or that
 	// a newer one replaces.
@@ -120,13 +120,23 @@ func NewSender(leader Leader, options SenderOptions) *Sender {
 	return &Sender{leader: leader, options: options, streams: uint64(options.Begun)}
 }
 
+// State is the encoded state of a Snapshot.
+type State interface {
+	io.ReadCloser
+	// Permille estimates how much has been read.
+	Permille() int
+	// DiskReads counts the disk reads so far. The size does not bound them: each value takes one,
+	// however small its stored form.
+	DiskReads() int
+}
+
 // Snapshot is a snapshot to send to a follower.
 type Snapshot struct {
 	Index   uint64 // last applied index
 	Message []byte // the snapshot's Raft message
 	// State is read on the lane. It is closed exactly once, in a turn, however the transfer ends,
 	// and never during a read.
-	State io.ReadCloser
+	State State
 	// Compress means that the follower supports compression, and may have value files
 	// (Offer.AllowValueFiles).
 	Compress bool
@@ -181,11 +191,7 @@ func (s *Sender) fillWindow(o *outgoing) {
 
 func (s *Sender) send(o *outgoing, c chunk) {
 	o.lastSent = s.leader.Now()
-	if l, ok := s.leader.(port.EncodingNetwork); ok { // saves two copies
-		l.SendEncoded(o.to, port.Bulk, c.size(), c.append)
-		return
-	}
-	s.leader.Send(o.to, port.Bulk, c.encode())
+	s.leader.SendEncoded(o.to, port.Bulk, c.size(), c.append)
 }
 
 var markReadDiscarded = mark.Rare("a snapshot transfer ends while the lane reads its state")

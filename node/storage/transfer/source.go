@@ -9,7 +9,7 @@ import (
 // source reads a state as the chunks of one stream. It blocks, and belongs to the lane during a
 // read.
 type source struct {
-	state      io.Reader
+	state      State
 	compressor *compressor // nil for an uncompressed stream
 	// chunkBytes is the size of a chunk's data. readBytes roughly bounds the state read per job, as
 	// the lane is shared.
@@ -18,21 +18,14 @@ type source struct {
 	// come.
 	mayPass bool
 	passing int
-	// counter is nil if the state does not count its reads. readLimit is the count that ends a job.
-	counter   readCounter
+	// readLimit is the count of disk reads that ends a job.
 	readLimit int
 }
-
-// readCounter is a state whose size does not bound its disk reads: each value takes one, however
-// small its stored form.
-type readCounter interface{ DiskReads() int }
 
 // maxJobReads keeps a job on a slow disk within the follower's timeout.
 var maxJobReads = mark.NewThreshold("transfer.maxJobReads", 8, 256)
 
-func (s *source) hasReadsLeft() bool {
-	return s.counter == nil || s.counter.DiskReads() < s.readLimit
-}
+func (s *source) hasReadsLeft() bool { return s.state.DiskReads() < s.readLimit }
 
 // After a chunk that compression has not shrunk by 1/minSavingDivisor, passedChunks are sent as
 // they are. Stored forms are mostly compressed or encrypted already.
@@ -49,7 +42,6 @@ type readResult struct {
 
 func newSource(snapshot Snapshot, o SenderOptions) *source {
 	s := &source{state: snapshot.State, chunkBytes: o.ChunkBytes, readBytes: o.Window * o.ChunkBytes}
-	s.counter, _ = snapshot.State.(readCounter)
 	if snapshot.Compress {
 		s.compressor = newCompressor(o.ChunkBytes)
 		s.compressor.mayRead = s.hasReadsLeft
@@ -60,9 +52,7 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 
 // read returns the data of 1 to maxChunks chunks.
 func (s *source) read(maxChunks int) (result readResult) {
-	if s.counter != nil {
-		s.readLimit = s.counter.DiskReads() + maxJobReads.Get()
-	}
+	s.readLimit = s.state.DiskReads() + maxJobReads.Get()
 	for bytesRead := 0; len(result.data) < maxChunks && bytesRead < s.readBytes && !result.last; {
 		data, n, err := s.next()
 		if err != nil && err != io.EOF {
@@ -75,9 +65,7 @@ func (s *source) read(maxChunks int) (result readResult) {
 			break
 		}
 	}
-	if state, ok := s.state.(interface{ Permille() int }); ok {
-		result.permille = state.Permille()
-	}
+	result.permille = s.state.Permille()
 	return result
 }
 

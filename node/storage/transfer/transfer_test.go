@@ -258,7 +258,7 @@ func TestSender_AwaitsASnapshotUntilTheFollowerHasIt(t *testing.T) {
 
 func TestWire_WhatIsCutOffIsRefused(t *testing.T) {
 	c := chunk{stream: 1<<40 + 2, sequence: 3, last: true, message: []byte("message"), data: []byte("data")}
-	b := c.encode()
+	b := c.append(nil)
 	got, err := decodeChunk(b)
 	if err != nil || got.stream != c.stream || got.sequence != 3 || !got.last || string(got.message) != "message" || string(got.data) != "data" {
 		t.Fatalf("%+v, %v", got, err)
@@ -279,7 +279,7 @@ func TestWire_WhatIsCutOffIsRefused(t *testing.T) {
 
 func FuzzHandleChunk(f *testing.F) {
 	c := chunk{stream: 1, message: []byte("x"), data: []byte("data")}
-	f.Add(c.encode())
+	f.Add(c.append(nil))
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		w := newPair(t, 1)
 		_ = w.follower.HandleChunk(leaderID, payload)

@@ -38,8 +38,6 @@ const (
 
 func (c *chunk) size() int { return chunkHeaderBytes + len(c.message) + len(c.data) }
 
-func (c *chunk) encode() []byte { return c.append(make([]byte, 0, c.size())) }
-
 func (c *chunk) append(b []byte) []byte {
 	b = append(b, KindChunk)
 	b = binary.LittleEndian.AppendUint64(b, c.stream)

@@ -109,7 +109,12 @@ func (w *pair) run(d time.Duration) {
 	}
 }
 
-// Send implements Leader and Follower.
+// SendEncoded implements Leader.
+func (e end) SendEncoded(to port.MemberID, class port.Class, size int, encode func([]byte) []byte) {
+	e.Send(to, class, e.host.Network().Encode(size, encode))
+}
+
+// Send implements Follower.
 func (e end) Send(to port.MemberID, class port.Class, payload []byte) {
 	if e.seen != nil {
 		e.seen(e.host.ID(), payload)
@@ -167,6 +172,8 @@ func (w *pair) Log(level port.Level, msg string, kv ...any) {
 		w.warnings = append(w.warnings, fmt.Sprint(append([]any{msg}, kv...)...))
 	}
 }
+
+func (*pair) Muted() bool { return false }
 
 // Now implements Leader and Follower.
 func (w *pair) Now() port.Instant { return port.Instant(time.Hour + w.world.Now()) }
@@ -240,6 +247,9 @@ func (s *sent) Read(p []byte) (int, error) {
 	}
 	return s.ReadCloser.Read(p)
 }
+
+func (*sent) DiskReads() int { return 0 }
+func (*sent) Permille() int  { return 0 }
 
 func (s *sent) Close() error {
 	s.closed++

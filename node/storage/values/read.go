@@ -36,7 +36,7 @@ func (f *Files) ReadExtent(
 
 const reasonWrongSize = "the piece does not hold a value of the expected size"
 
-// Unpack decompresses a value, and implements store.PackedFiles. Its error wraps
+// Unpack decompresses a value, and implements store.ValueFiles. Its error wraps
 // wal.ErrCorrupt.
 func (f *Files) Unpack(dst, packed []byte, size int) ([]byte, error) {
 	dst = slices.Grow(dst, size)
@@ -50,7 +50,7 @@ func (f *Files) Unpack(dst, packed []byte, size int) ([]byte, error) {
 }
 
 // ReadPacked is like ReadExtent, but leaves a compressed value compressed. It implements
-// store.PackedFiles.
+// store.ValueFiles.
 func (f *Files) ReadPacked(
 	p store.Extent, size int, base func() ([]byte, error),
 ) ([]byte, error) {

@@ -61,9 +61,9 @@ func TestStored_TheReceiverVerifiesEachValue(t *testing.T) {
 			}
 			return stored, err
 		}
-		_, outside := newFiles()
+		received, outside := newFiles()
 		restorer := statemachine.NewRestorer(format.Newest, outside)
-		restorer.AcceptStored()
+		restorer.AcceptStored(received)
 		_, err := io.Copy(restorer, stream)
 		if err == nil {
 			_, err = restorer.Finish()

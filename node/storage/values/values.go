@@ -115,10 +115,7 @@ type File struct {
 	Bytes  int64 // file size
 }
 
-var (
-	_ store.ValueFiles  = (*Files)(nil)
-	_ store.PackedFiles = (*Files)(nil)
-)
+var _ store.ValueFiles = (*Files)(nil)
 
 // Open lists the value files on a disk. It reads none of them: a value is verified when it is read.
 func Open(d port.Disk, id wal.Identity, o Options) (*Files, error) {

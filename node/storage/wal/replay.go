@@ -137,7 +137,7 @@ func (re *replay) uncacheTail(r *reader) {
 	if re.watermark != nil && re.watermark.Seq == r.seq {
 		from = re.watermark.Offset &^ (pageBytesMax - 1)
 	}
-	port.Uncache(r.file, from, r.size-from)
+	r.file.Uncache(from, r.size-from)
 }
 
 // pageBytesMax is the largest page size of a page cache, which evicts only whole pages.

@@ -87,7 +87,7 @@ func (s *Scrubber) scrubSegment(end Watermark, limit int64) (read int64, err err
 	if s.seq == end.Seq {
 		uncached = min(limit, end.Offset-s.offset) // the writer is about to use the later pages
 	}
-	port.Uncache(seg.file, s.offset, uncached)
+	seg.file.Uncache(s.offset, uncached)
 	for from := s.offset; s.offset-from < limit; {
 		if s.seq == end.Seq && s.offset >= end.Offset {
 			break

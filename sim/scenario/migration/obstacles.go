@@ -58,7 +58,7 @@ func (p *pair) redirect(h *pb.ResponseHeader) {
 	}
 }
 
-// CheckProbe implements port.ProbeChecker.
+// CheckProbe implements port.Source.
 func (s sourcePort) CheckProbe(_ string, done func(error)) {
 	var err error
 	if s.obstructs(blockedProbes) {

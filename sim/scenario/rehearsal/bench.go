@@ -211,6 +211,7 @@ type silence struct{}
 
 // Log implements port.Logger.
 func (silence) Log(port.Level, string, ...any) {}
+func (silence) Muted() bool                    { return true }
 
 // start opens the member as package server does, and closes it again.
 func (b *bench) start() error {

@@ -7,13 +7,9 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/membershippb"
-
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/backup"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // wantFailing checks the reported causes, separated by blanks, and a part of the problem's text.
@@ -105,44 +101,6 @@ func TestUploader_BacksOffWhenTheFirstBaseFails(t *testing.T) {
 	}
 	l.member.ports.Backup.Bucket = c.bucket
 	c.run(70 * time.Second)
-	c.wantSpans(1)
-}
-
-func TestUploader_ReportsWhatHoldsTheFormat(t *testing.T) {
-	c := newSeats(t, 3, nil)
-	c.bucket = c.world.NewBucket()
-	old := c.testMember(3)
-	for _, s := range c.members {
-		s.known = format.Backups - 1
-		s.open()
-	}
-	c.leader().apply(&pb.InternalRaftRequest{
-		ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: "3.7.0"}})
-	c.run(5 * time.Second)
-	old.kill()
-	upgrade := func(s *testMember) {
-		s.kill()
-		s.known = 0
-		s.open()
-	}
-	upgrade(c.testMember(1))
-	upgrade(c.testMember(2))
-	l := c.leader()
-	held := func(advice string) {
-		t.Helper()
-		c.run(10 * time.Second)
-		l.wantFailing("format_held", advice)
-	}
-	held("start or remove member 3")
-	old.open()
-	held("upgrade member 3")
-	l.apply(&pb.InternalRaftRequest{
-		DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{Enabled: true, Ver: "3.6.0"}})
-	upgrade(old)
-	held("`detcdctl downgrade cancel`")
-	l.apply(&pb.InternalRaftRequest{DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{}})
-	l.awaitUploaded()
-	l.wantFailing("", "")
 	c.wantSpans(1)
 }
 

@@ -165,18 +165,6 @@ func TestUninitialized_AnswersToAnEarlierRunDoNotCount(t *testing.T) {
 	}
 }
 
-// isAnswered has members, from first on, answer an uninitialized member again and again for three
-// seconds.
-func (s *testMember) isAnswered(first port.MemberID, answers ...membership.ProbeResp) {
-	for range 30 {
-		for i, a := range answers {
-			a.RunID = s.member.env.Config().RunID
-			s.receive(first+port.MemberID(i), a.Encode())
-		}
-		s.c.run(100 * time.Millisecond)
-	}
-}
-
 // What would have raft panic ends the member, with words for people.
 func TestMember_EndsWhereLogsDoNotFitTogether(t *testing.T) {
 	send := func(c *cluster, to *testMember, msg *raftpb.Message) {

@@ -21,6 +21,7 @@ import (
 	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/node/space"
+	"github.com/detcd/detcd/node/storage/legacytest"
 	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine/format"
@@ -170,6 +171,9 @@ func (s *testMember) tryOpen() error {
 		s.lanes[i] = s.host.Lane(work, work)
 	}
 	config := s.config()
+	if config.KnownFormat != 0 && config.KnownFormat < format.Floor && s.c.now() == 0 && !s.opened {
+		s.writeOldLog() // such a build has bootstrapped with the others that start now
+	}
 	s.c.lives++
 	config.RunID = s.c.lives
 	ports := s.ports()
@@ -194,6 +198,14 @@ func (s *testMember) tryOpen() error {
 	s.host.Attach(process{m, s})
 	m.EndTurn()
 	return nil
+}
+
+// writeOldLog gives the member the log of a bootstrap before format 13.
+func (s *testMember) writeOldLog() {
+	s.c.t.Helper()
+	if err := legacytest.WriteLog(s.disk, s.config()); err != nil {
+		s.c.t.Fatal(err)
+	}
 }
 
 // kill ends the member's life; what it has written stays.
@@ -528,5 +540,5 @@ func (s *testMember) counts() {
 	s.c.until("it counts", func() bool { return slices.Contains(l.voters(), uint64(s.id)) })
 }
 
-// format12 makes all members builds before format 13.
+// format12 makes all members builds before format 13. They write old data, but by today's code.
 func format12(c *core.Config) { c.KnownFormat = format.Shadows }

@@ -1,20 +1,20 @@
 package node
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // A raise reaches one follower only, and is not committed. The others go on without it, one of them with an older build. The follower comes back and gets a
@@ -24,7 +24,7 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 		config.CatchUpEntries, config.SnapshotEntries, config.RetainBytes, config.SegmentBytes = 2, 5, 1, 4096
 	})
 	two, five := c.testMember(2), c.testMember(5)
-	five.known = format.Batches
+	five.known = format.Newest - 1
 	for _, s := range c.members {
 		s.open()
 	}
@@ -35,10 +35,10 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 		five.known = known
 		five.open()
 	}
-	restart(format.ProposalHeaders)
-	c.until("the raise is in the log of 2", func() bool { return two.formats.Needs == format.ProposalHeaders })
+	restart(format.Newest)
+	c.until("the raise is in the log of 2", func() bool { return two.formats.Needs == format.Newest })
 	one.cut, two.cut, c.lose = true, true, nil
-	restart(format.Batches)
+	restart(format.Newest - 1)
 
 	write := func(n int) {
 		leader := c.leader()
@@ -57,7 +57,7 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 	if two.member.log.Snapshot().Index < 30 {
 		t.Fatal("2 was sent no snapshot")
 	}
-	if two.formats.Needs != format.Batches {
+	if two.formats.Needs != format.Newest-1 {
 		t.Errorf("2 needs format version %d, and all that it has is of version %d", two.formats.Needs, two.member.machine.Format())
 	}
 	five.open()
@@ -73,7 +73,7 @@ func TestVersions_ARaiseThatASnapshotReplacesIsForgotten(t *testing.T) {
 func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	three := c.testMember(3)
-	three.known = format.Batches
+	three.known = format.Newest - 1
 	for _, s := range c.members {
 		s.open()
 	}
@@ -89,17 +89,17 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 	}
 	one.turn(func() { one.member.raft.TransferLeader(2) })
 	three.kill()
-	three.known = format.ProposalHeaders
+	three.known = format.Newest
 	three.open()
 	dropped := func() uint64 { return one.member.proposals.Failures() }
 	c.until("a raise is dropped", func() bool { return dropped() > 0 })
 	if handed == 0 || one.member.env.Role() != core.Leader {
 		t.Fatalf("handed over %d times, %v", handed, one.member.env.Role())
 	}
-	if one.formats.Needs != format.Batches {
+	if one.formats.Needs != format.Newest-1 {
 		t.Errorf("the leader needs format version %d, and all that it has is of version %d", one.formats.Needs, one.member.machine.Format())
 	}
-	c.until("the raise is made later", func() bool { return three.member.machine.Format() == format.ProposalHeaders })
+	c.until("the raise is made later", func() bool { return three.member.machine.Format() == format.Newest })
 }
 
 // Members serve once the cluster version is set. By then the format must be the newest, whichever
@@ -118,43 +118,45 @@ func TestVersions_ANewClusterServesInTheNewestFormat(t *testing.T) {
 	}
 }
 
-// upgradedWithoutThree upgrades members 1 and 2 of a cluster in the oldest format while 3 is down.
-func upgradedWithoutThree(t *testing.T, threeHasRun bool) *testMember {
-	c := newSeats(t, 3, nil)
-	for _, s := range c.members {
-		s.known = format.Oldest
-	}
-	c.testMember(1).open()
-	c.testMember(2).open()
-	if threeHasRun {
-		c.testMember(3).open()
-		c.testMember(3).apply(put("a", 0))
-		c.testMember(3).kill()
-	}
-	c.leader()
-	c.run(time.Second)
-	for _, s := range c.members[:2] {
+// upgradeFormat12 stops a cluster whose format 12 is held, and starts these members with this
+// build.
+func upgradeFormat12(t *testing.T, upgraded ...port.MemberID) *cluster {
+	c := newCluster(t, 3, format12)
+	c.elect(1).apply(&pb.InternalRaftRequest{
+		DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{Enabled: true, Ver: "3.6.0"}})
+	c.testMember(1).fillKeys()
+	for _, id := range upgraded {
+		s := c.testMember(id)
 		s.kill()
-		s.known = 0
+		s.known = format.Newest
 		s.open()
 	}
-	l := c.leader()
-	c.run(5 * time.Second)
-	return l
+	return c
 }
 
-func TestVersions_AMemberThatNeverStartedDoesNotHoldTheOldestFormat(t *testing.T) {
-	upgradedWithoutThree(t, false).raised()
-}
-
-func TestVersions_AMemberThatHasRunHoldsTheOldestFormatUntilItIsRemoved(t *testing.T) {
-	mark.Named("an inactive member whose removal is pending does not block the format upgrade").Expect(t)
-	l := upgradedWithoutThree(t, true)
-	if got := l.member.machine.Format(); got != format.Oldest {
-		t.Fatalf("raised to %d while a member of the oldest build is down", got)
+func TestFloor_IgnoresAHoldAndAnAbsentMember(t *testing.T) {
+	c := upgradeFormat12(t, 1, 2, 3)
+	c.testMember(3).kill()
+	c.testMember(2).apply(put("more", 0))
+	c.run(10 * time.Second)
+	if s := c.testMember(2); s.member.machine.Format() != format.Floor || !s.holds("9") {
+		t.Errorf("format %d; it has the old data: %v", s.member.machine.Format(), s.holds("9"))
 	}
-	l.changed(logentry.Remove, 3)
-	l.raised()
+}
+
+// The leader stands for 0.4.0, which serves in a held format.
+func TestFloor_AFollowerSaysWhyItCannotServe(t *testing.T) {
+	c := upgradeFormat12(t, 3)
+	s := c.testMember(3)
+	o := s.propose(put("refused", 0))
+	c.testMember(1).apply(put("accepted", 0))
+	c.run(10 * time.Second)
+	if !errors.Is(o.err, core.ErrNotProposed) || !s.holds("accepted") || s.holds("refused") {
+		t.Errorf("its proposal ends with %v; it follows: %v", o.err, s.holds("accepted"))
+	}
+	if lines := strings.Join(s.lines[port.Warn], "\n"); !strings.Contains(lines, "upgrade finish") {
+		t.Errorf("its warnings are %q", lines)
+	}
 }
 
 func TestVersions_ARestartDoesNotLogTheRaiseAgain(t *testing.T) {

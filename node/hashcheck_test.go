@@ -147,23 +147,6 @@ func TestComparison_IsSilentAtRest(t *testing.T) {
 	c.run(10 * time.Second)
 }
 
-// Members of older builds are asked nothing that they don't know.
-func TestComparison_WaitsForTheFormatVersion(t *testing.T) {
-	c := newSeats(t, 3, func(c *core.Config) { c.CompareInterval = time.Second })
-	c.testMember(3).known = format.Comparison - 1
-	for _, s := range c.members {
-		s.open()
-	}
-	c.lose = func(_, _ port.MemberID, payload []byte) bool {
-		if wire.Kind(payload) == wire.KindHash {
-			t.Error("a member is asked for a hash that may not know the question")
-		}
-		return false
-	}
-	c.leader().apply(put("a", 0))
-	c.run(10 * time.Second)
-}
-
 // An older version of a key that differs is not in the state hash any more. The hash of the next compaction has it.
 func TestComparison_OfTheHistory(t *testing.T) {
 	for _, wrong := range []port.MemberID{1, 3} {

@@ -346,28 +346,3 @@ func TestMembers_ARemovedMemberStaysWhileAVoterHasNotBegun(t *testing.T) {
 	c.addMember().open()
 	c.leader()
 }
-
-// The format version is held back by a member that is gone. Those who are left know hints all the same.
-func TestHints_BeforeTheFormatVersionIsRaised(t *testing.T) {
-	c := newSeats(t, 4, nil)
-	c.testMember(4).known = format.Authors
-	for _, s := range c.members {
-		s.open()
-	}
-	one := c.elect(1)
-	c.run(time.Second)
-	five := one.addLearner()
-	c.testMember(4).kill()
-	removal := one.member.log.LastIndex() + 1
-	c.lose = func(from, to port.MemberID, p []byte) bool {
-		return from == 1 && to != 5 && raftIn(p).GetCommit() >= removal
-	}
-	one.changed(logentry.Remove, 4)
-	c.until("the learner has applied it", func() bool { return five.member.machine.Removed(4) })
-	one.kill()
-	c.lose = nil
-	if got := five.member.machine.Format(); got != format.Authors {
-		t.Fatalf("the format version is %d", got)
-	}
-	c.leader()
-}

@@ -199,37 +199,15 @@ func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
 // One initial member runs an older build, so the cluster must be one that it can take part in.
 func TestBootstrap_WithAnOlderBuild(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	c.testMember(3).known = format.Shadows
+	c.testMember(3).known = format.Newest - 1
 	for _, s := range c.members {
 		s.open()
 	}
 	c.elect(3).fillKeys()
 	for _, s := range c.members {
 		st := s.member.Status()
-		if !s.holds("9") || st.HistoryID != 0 || st.Format != format.Shadows {
+		if !s.holds("9") || st.HistoryID == 0 || st.Format != format.Newest-1 {
 			t.Errorf("member %v has history %x and format %d", s.id, st.HistoryID, st.Format)
-		}
-	}
-}
-
-// The older build bootstraps on the others' responses, while its own are still under way. They must
-// not found a history without it, which it could never join.
-func TestBootstrap_WithAnOlderBuildThatRespondsLate(t *testing.T) {
-	c := newSeats(t, 3, nil)
-	c.testMember(3).known = format.Shadows
-	c.lose = func(from, _ port.MemberID, p []byte) bool {
-		return from == 3 && wire.Kind(p) != wire.KindProbe
-	}
-	for _, s := range c.members {
-		s.open()
-	}
-	c.run(10 * time.Second)
-	c.lose = nil
-	c.leader().fillKeys()
-	c.run(10 * time.Second)
-	for _, s := range c.members {
-		if s.failed != nil || !s.holds("9") {
-			t.Errorf("member %v has not joined; it has failed with %v", s.id, s.failed)
 		}
 	}
 }

@@ -10,18 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/space"
 	"github.com/detcd/detcd/node/storage/snapshot"
-	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/store"
 )
 
 // largeKeys is how many values of putLarge the states of these tests have.
@@ -133,56 +128,6 @@ func TestIntake_HasThePastGiveWay(t *testing.T) {
 		f.cut, f.size = false, f.bytesOf("")+50_000
 		l.c.until("the follower is level, whose room is taken by "+name, level(l, f))
 		f.checkSnapshots()
-	}
-}
-
-// A restored state has the oldest format version, and that stays while the others run an older build.
-func TestIntake_OfARestoredStateHasFiles(t *testing.T) {
-	c := newSeats(t, 3, func(c *core.Config) { smallFiles(c); c.Limits.ValueMemory, c.ChunkBytes = 4000, 2000 })
-	for _, s := range c.members[:2] {
-		s.restoreLarge()
-		s.open()
-		s.member.env.Config().KnownFormat = format.Oldest
-	}
-	l, f := c.leader(), c.testMember(3)
-	c.lose = func(_, to port.MemberID, payload []byte) bool {
-		return to == f.id && isAppend(payload) && f.member.machine.Revision() > 1
-	}
-	f.open()
-	c.until("it has the state", func() bool { return f.member.machine.Revision() > 1 })
-	if snap, left := f.bytesOf("snap-"), f.member.machine.ValuesInMemory(); snap > 20_000 || left > 0 {
-		t.Errorf("the snapshot takes %d bytes, and %d bytes of values are in memory", snap, left)
-	}
-	f.save()
-	if snap, in := f.bytesOf("snap-"), f.member.machine.Format(); snap > 20_000 || in != format.Oldest {
-		t.Errorf("its own snapshot takes %d bytes, in format %d", snap, in)
-	}
-	c.lose = nil
-	f.reopened()
-	c.until("the follower is level", level(l, f))
-	f.checkSnapshots()
-}
-
-// restoreLarge gives the member a state with largeKeys values, as the restore of a backup does.
-func (s *testMember) restoreLarge() {
-	s.c.t.Helper()
-	err := WriteBeginning(s.config(), s.ports(), func(o store.External) (*statemachine.Machine, error) {
-		state := statemachine.Imported{Revision: largeKeys + 1, Compacted: -1, External: o}
-		BeginWith(&state, s.c.config.Bootstrap)
-		im, err := statemachine.NewImporter(state)
-		for i := int64(2); i <= state.Revision && err == nil; i++ {
-			key := fmt.Append(nil, "k", i)
-			kv, _ := proto.Marshal(&mvccpb.KeyValue{Key: key, Value: []byte(incompressible(int(i), 1000)),
-				CreateRevision: i, ModRevision: i, Version: 1})
-			err = im.Add(statemachine.Stored{Revision: store.Revision{Main: i}, Key: key, KeyValue: kv})
-		}
-		if err != nil {
-			return nil, err
-		}
-		return im.Build()
-	})
-	if err != nil {
-		s.c.t.Fatal(err)
 	}
 }
 

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// These tests cover the rules before format 13, which mixed clusters still use.
+// These tests cover the rules for a cluster that began before format 13.
 
 func TestUninitialized_ALateMemberJoins(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
@@ -139,7 +138,7 @@ func TestAdmission_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	appends = false
 	last := l.member.log.LastIndex()
 	ask := func(run uint64) {
-		l.receive(5, membership.Probe{RunID: run}.Encode())
+		l.receive(5, membership.Probe{RunID: run, Disk: 1}.Encode())
 	}
 	ask(7)
 	c.run(300 * time.Millisecond)
@@ -160,65 +159,6 @@ func TestAdmission_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	c.run(time.Second)
 	if admitted[len(admitted)-1] <= admitted[0] {
 		t.Errorf("asked by another run, it admits by %d", admitted)
-	}
-}
-
-// Members that are without their disks one after the other are no majority of new members.
-func TestDecide_OldAnswersDoNotCount(t *testing.T) {
-	s := newSeats(t, 5, format12).testMember(1)
-	s.open()
-	s.isAnswered(2, membership.ProbeResp{})
-	if s.isAnswered(3, membership.ProbeResp{}); !s.newlyBorn() {
-		t.Fatal("it founds the cluster, though never more than two of five were empty")
-	}
-	if s.isAnswered(2, membership.ProbeResp{}, membership.ProbeResp{}); s.newlyBorn() {
-		t.Error("three of five do not found the cluster")
-	}
-}
-
-func TestDecide_BootstrapsOnlyWhereThereCantHaveBeenALeader(t *testing.T) {
-	fresh, candidate, lives := membership.ProbeResp{}, membership.ProbeResp{Term: 5}, membership.ProbeResp{Term: 5, Bootstrapped: true}
-	for _, x := range []struct {
-		size       int
-		answers    []membership.ProbeResp
-		bootstraps bool // after a while
-	}{
-		{2, nil, false},
-		{2, []membership.ProbeResp{fresh}, true},
-		{2, []membership.ProbeResp{candidate}, true},
-		{2, []membership.ProbeResp{lives}, false},
-		{3, nil, false},
-		{3, []membership.ProbeResp{fresh}, true},
-		{3, []membership.ProbeResp{fresh, fresh}, true},
-		{3, []membership.ProbeResp{candidate}, false},
-		{3, []membership.ProbeResp{candidate, fresh}, true},
-		{3, []membership.ProbeResp{candidate, candidate}, false},
-		{3, []membership.ProbeResp{fresh, lives}, false},
-		{4, []membership.ProbeResp{fresh}, false},
-		{4, []membership.ProbeResp{fresh, candidate}, true},
-		{4, []membership.ProbeResp{candidate, candidate}, false},
-		{4, []membership.ProbeResp{fresh, fresh}, true},
-		{5, []membership.ProbeResp{fresh}, false},
-		{5, []membership.ProbeResp{fresh, fresh}, true},
-		{5, []membership.ProbeResp{fresh, fresh, candidate, candidate}, true},
-		{5, []membership.ProbeResp{fresh, candidate, candidate}, false},
-		{5, []membership.ProbeResp{fresh, fresh, fresh, lives}, false},
-	} {
-		c := newSeats(t, x.size, format12)
-		s := c.testMember(1)
-		s.open()
-		for _, peer := range c.members[1:] {
-			peer.cut = true
-		}
-		s.isAnswered(2, x.answers...)
-		if founded := !s.newlyBorn(); founded != x.bootstraps {
-			t.Errorf("of %d members, with the answers %+v: founds the cluster: %v", x.size, x.answers, founded)
-		}
-		if x.bootstraps {
-			if hs := s.member.log.InitialHardState(); len(x.answers) > 0 && slices.Contains(x.answers, candidate) && (hs.GetTerm() != 5 || hs.GetVote() != 1) {
-				t.Errorf("with the answers %+v it begins in term %d, with a vote for %d", x.answers, hs.GetTerm(), hs.GetVote())
-			}
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/detcd/detcd/node/backup"
@@ -33,8 +34,9 @@ type Ports struct {
 	// function that it returns is called with the read index, if the read is confirmed. Both run
 	// on the event loop, and must not call the member. Nil: reads are not traced.
 	TraceRead func() (confirmed func(index uint64))
-	// RaiseDirFormat is datadir.Dir.RaiseFormat. It blocks. Nil: files keep their names.
-	RaiseDirFormat func() error
+	// UpgradeDir converts a data directory of an earlier build. It is called once the data has
+	// passed all checks, and before a file is written or renamed. It blocks, and may be nil.
+	UpgradeDir func() error
 	// FreeMemory returns unused memory to the operating system, in the background. It may be nil.
 	FreeMemory func()
 	// Compacted is called in a turn when a physical compaction has finished, with the number of
@@ -70,4 +72,15 @@ type Ports struct {
 	Backup *backup.Config
 	// Follow, if set, makes an empty cluster the shadow of another (package shadow).
 	Follow *shadow.Config
+}
+
+// PrepareDir calls UpgradeDir, if that is set.
+func (p *Ports) PrepareDir() error {
+	if p.UpgradeDir == nil {
+		return nil
+	}
+	if err := p.UpgradeDir(); err != nil {
+		return fmt.Errorf("upgrade the data directory: %w", err)
+	}
+	return nil
 }

@@ -248,7 +248,7 @@ func TestRestore_MembersWithoutAQuorumOfOneBackupSayWhyTheyWait(t *testing.T) {
 	}
 }
 
-// The cluster knows that this member has started, so it must not come back as a candidate.
+// A member that has proposed must not come back as a candidate.
 func TestRestore_ALateMemberCrashesAsSoonAsItHasJoined(t *testing.T) {
 	c := newSeats(t, 3, nil)
 	for _, s := range c.members {
@@ -261,7 +261,10 @@ func TestRestore_ALateMemberCrashesAsSoonAsItHasJoined(t *testing.T) {
 	c.until("it has joined", func() bool { return late.member.bootstrap == nil })
 	late.slowWAL(time.Hour)
 	late.propose(put("k", 0))
-	c.until("its write is applied", func() bool { return l.member.machine.HasProposed(3) })
+	c.run(time.Second)
+	if l.member.machine.HasProposed(3) {
+		t.Fatal("it has proposed in the restored format version")
+	}
 	late.kill()
 	late.open()
 	c.until("it is level", level(l, late))

@@ -8,22 +8,16 @@ import (
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // strand lets member 3 bootstrap by the old rules, and the other two begin a history without it. It
-// returns member 3, stopped and upgraded.
-func strand(c *cluster, build format.Version) *testMember {
+// returns member 3, stopped.
+func strand(c *cluster) *testMember {
 	s := c.testMember(3)
-	s.known = build
+	s.writeOldLog()
 	s.open()
-	s.isAnswered(2, membership.ProbeResp{}) // by an older build, which is then upgraded
-	if s.newlyBorn() {
-		c.t.Fatal("the member has not bootstrapped")
-	}
 	c.run(5 * time.Second) // without pre-vote, its term rises
 	s.kill()
-	s.known = 0
 	c.testMember(1).open()
 	c.testMember(2).open()
 	c.elect(1).apply(put("before", 0))
@@ -33,24 +27,22 @@ func strand(c *cluster, build format.Version) *testMember {
 const strandedAdvice = "this member has no data"
 
 func TestStranded_SaysHowToReplaceIt(t *testing.T) {
-	for _, build := range []format.Version{format.Shadows, 0} {
-		c := newSeats(t, 3, nil)
-		s := strand(c, build)
-		s.open()
-		c.run(5 * time.Second)
-		if s.holds("before") || s.timesLogged(strandedAdvice) == 0 {
-			t.Fatalf("its errors are %q", s.lines[port.Error])
-		}
-		s.wipe()
-		s.open()
-		c.until("it has the data", func() bool { return s.holds("before") })
+	c := newSeats(t, 3, nil)
+	s := strand(c)
+	s.open()
+	c.run(5 * time.Second)
+	if s.holds("before") || s.timesLogged(strandedAdvice) == 0 {
+		t.Fatalf("its errors are %q", s.lines[port.Error])
 	}
+	s.wipe()
+	s.open()
+	c.until("it has the data", func() bool { return s.holds("before") })
 }
 
 // Version 0.3.0 recorded a disk id, had that admitted, and then recorded its peers' history.
 func TestStranded_OpensWhatAnAdoptionHasWritten(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	s := strand(c, format.Shadows)
+	s := strand(c)
 	record := identity.Record{Disk: 77}
 	restartWithRecord := func() {
 		s.turn(func() { s.member.log.SaveLineage(record, func() {}) })

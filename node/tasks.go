@@ -97,7 +97,6 @@ func (m *Member) listTasks() tasks {
 		m.startup,
 		m.tokenKeys,
 		store.Budget,
-		store.FileNames,
 		m.scrubber,
 		m.valueRepair.ScrubTask(),
 		m.hashCheck,

@@ -11,9 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node/core"
-	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/transfer"
-	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -24,43 +22,6 @@ func (s *testMember) outpace() {
 	s.fill(200)
 	s.c.run(transfer.GiveUpTicks * tick)
 	s.fill(50)
-}
-
-// While one member reads no compressed streams, nobody is sent any.
-func TestTransfers_AnOlderBuildIsSentAPlainStream(t *testing.T) {
-	for _, known := range []format.Version{format.MemberDir, format.Newest} {
-		c := newSeats(t, 3, keepLittle)
-		for _, s := range c.members {
-			s.known = format.Newest
-		}
-		c.testMember(2).known = known
-		for _, s := range c.members {
-			s.open()
-		}
-		l, f := c.elect(1), c.testMember(3)
-		c.until("the version is raised", func() bool { return l.member.machine.Format() == known })
-		f.cut = true
-		l.outpace()
-		sent := 0
-		c.lose = func(_, _ port.MemberID, payload []byte) bool {
-			if wire.Kind(payload) != wire.KindChunk {
-				return false
-			}
-			compressed, err := transfer.Compressed(payload)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if sent++; sent == 1 && compressed != (known >= format.ValueFiles) {
-				t.Errorf("in format version %d, the stream is compressed: %v", known, compressed)
-			}
-			return false
-		}
-		f.cut = false
-		c.until("the follower is level", level(l, f))
-		if sent == 0 {
-			t.Error("no snapshot was sent")
-		}
-	}
 }
 
 // unreadableState is a transfer.State on a broken disk.

@@ -22,7 +22,6 @@ import (
 	"github.com/detcd/detcd/node/storage"
 	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -70,7 +69,6 @@ func (m *Member) splitPorts() {
 			WatermarkLane:       p.WatermarkLane,
 			HistoryLane:         p.HistoryLane,
 			Calendar:            p.Calendar,
-			RaiseDirFormat:      p.RaiseDirFormat,
 			FreeMemory:          p.FreeMemory,
 			Compacted:           p.Compacted,
 			CheckSnapshotMemory: p.CheckSnapshotMemory,
@@ -139,9 +137,6 @@ func (m *Member) wireRequests(env *core.Env) {
 	ports := &m.layers.request
 	hooks := &request.Hooks{
 		HasStarted: func(id port.MemberID) bool { return m.admission.HasStarted(id) },
-		PeerSupports: func(id port.MemberID, v format.Version) bool {
-			return m.formats.PeerSupports(id, v)
-		},
 		LogSuspect: func() bool { return m.inbox.LogSuspect() },
 		CannotApply: func(retries bool) error {
 			switch h := m.health.Verdict(); {
@@ -188,7 +183,7 @@ func (m *Member) wirePeers(env *core.Env) {
 	})
 	m.outbox = peer.NewOutbox(env.Config().Limits.AppendBytes, m.sendRaft)
 	m.formats = peer.NewFormats(env, ports, m.proposals, m.history.Origin)
-	m.hints = peer.NewCommitHints(env, ports, &m.raft, m.log, m.formats)
+	m.hints = peer.NewCommitHints(env, ports, &m.raft, m.log)
 	m.failover = peer.NewFailover(env, ports, &m.raft, m.handleReadyWithin)
 	m.leaderTransfers = peer.NewLeaderTransfers(env, &m.raft)
 	m.heartbeats = peer.NewHeartbeats(env)
@@ -200,7 +195,6 @@ func (m *Member) wireStorage(env *core.Env) {
 	hooks := storage.Hooks{
 		StepPeer:     m.inbox.Step,
 		HandleReady:  m.handleReadyWithin,
-		PeerFormat:   m.formats.NewestOf,
 		BackedUp:     func() uint64 { return m.uploader.NeedsAfter() },
 		LowOnSpace:   m.lowOnSpace,
 		MustUnpin:    m.mustUnpin,
@@ -224,7 +218,7 @@ func (m *Member) wireStorage(env *core.Env) {
 func (m *Member) wireMembership(env *core.Env) {
 	ports := &m.layers.membership
 	m.admission = membership.NewAdmission(env, ports, m.log, m.history, m.proposals)
-	m.changes = membership.NewChanges(env, ports, m.proposals, m.admission, m.formats.ExpectRemoval,
+	m.changes = membership.NewChanges(env, ports, m.proposals, m.admission,
 		func(id port.MemberID) bool { return m.health.IsFull(id) })
 	m.removal = membership.NewRemoval(env, m.admission, m.retire)
 	m.departures = membership.NewDepartures(env, ports, m.log, m.proposals, m.departed)
@@ -253,7 +247,7 @@ func (m *Member) wireServices(env *core.Env) {
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
-	hooks := backup.Hooks{FormatObstacle: m.formats.FormatObstacle, MustUnpin: m.mustUnpin,
+	hooks := backup.Hooks{MustUnpin: m.mustUnpin,
 		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published}
 	m.uploader = backup.New(env, &m.layers.backup, hooks, m.log, m.views, m.proposals)
 

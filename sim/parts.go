@@ -42,6 +42,7 @@ const (
 // bootstrapFaults affect a cluster as it bootstraps.
 var bootstrapFaults = []Part{
 	{Name: "two builds", Kind: FaultPart, do: func(r *run) { fault.PickMixed(r.Faults, r.mixed) }},
+	{Name: "old data", Kind: FaultPart, do: func(r *run) { fault.PickOldData(r.Faults) }},
 	{Name: "late starts", Kind: FaultPart, do: func(r *run) { fault.PickLate(r.Faults) }},
 	{Name: "infancy", Kind: FaultPart, do: func(r *run) { fault.PickEarlyWipe(r.Faults) }},
 }

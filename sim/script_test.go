@@ -37,7 +37,8 @@ import (
 //	cluster [members=3] [late=(m2,...)] [snapshot=ENTRIES] [catch-up=ENTRIES] [segment=BYTES] [checkpoint=DURATION] [tight]
 //	                        the members start, but for those that are late. Tight disks have no room for more of the log than a member
 //	                        needs itself. With joined=700 a member's turn stays open for a moment after so many of a thousand events, as with a busy one.
-//	                        older=(m1,m2): these read one format version less, or up to reads=VERSION.
+//	                        older=(m1,m2): these read one format version less, or up to reads=VERSION. That may be below 13
+//	                        only with old-data: the members start on directories of detcd 0.1.0.
 //	                        batches=1 bounds the batches that a member has under way, compact-events=1 and compact-pause=1s
 //	                        the steps of a compaction. promote: leaders promote learners. by-hand: members may come and go, and only the script
 //	                        starts them.
@@ -70,7 +71,6 @@ import (
 //	stop m1                 it ends in good order
 //	upgrade m1              it starts again with the newer build; step-back m1: with the older one
 //	power m1                it loses power, and what was not synced perhaps. With during-write: in the midst of its next write
-//	crash m1 at-rename=N    it is killed before its Nth next change of a file name, or directory sync
 //	files m1                lists its WAL segments; truncate m1 empties the oldest while it runs
 //	disk m1 slow=20         its disks take twenty times as long. Or: full, failing-sync; well: they are as before
 //	damage m1 KIND          it ends, and what it finds when it starts is damaged: flip-last, flip-any, cut-short, zeroed, garbled, log-gone, log-older
@@ -314,7 +314,7 @@ func (s *script) cluster(c command) {
 	setup.Salt, setup.Limits.StrictReconfig = 0, false
 	setup.TightDisks, setup.Node.PromoteLearners = c.has("tight"), c.has("promote")
 	var set []string
-	older := format.Admission - 1
+	older := format.Newest - 1
 	for _, a := range c.options {
 		switch path, is := setupFields[a.Key]; {
 		case is:
@@ -336,6 +336,9 @@ func (s *script) cluster(c command) {
 	s.r.On.Sending.Add(s.loses)
 	if s.r.Manual = c.has("by-hand"); s.r.Manual {
 		s.r.AllowChanges()
+	}
+	if c.has("old-data") {
+		fault.UseOldData(s.r.Faults)
 	}
 	for _, x := range s.r.Replicas {
 		if c.lists("older", x.Name) {

@@ -69,7 +69,7 @@ func (c command) fault() {
 	case "wake":
 		c.replica(0).Resume(c.replica(0).Host.Epoch())
 	case "crash":
-		c.crash()
+		c.replica(0).Crash(false)
 	case "power":
 		c.power()
 	case "start":
@@ -151,20 +151,6 @@ func (c command) partition() {
 			}
 		}
 	}
-}
-
-// crash kills a member: now, or while it renames files.
-func (c command) crash() {
-	x := c.replica(0)
-	n := c.numberOption("at-rename", 0)
-	if n == 0 {
-		x.Crash(false)
-		return
-	}
-	x.Host.ArmCrash(int(n)-1, true, func() {
-		x.Cluster.Story.Say("%s is killed while it renames files", x.Name)
-		x.Crash(false)
-	})
 }
 
 // power takes a member's power: now, or in the midst of its next write.

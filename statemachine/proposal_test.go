@@ -2,9 +2,7 @@ package statemachine_test
 
 import (
 	"errors"
-	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -185,8 +183,5 @@ func TestFormat_EachVersionHasItsRow(t *testing.T) {
 		if p := v.Parts(); p.Proposal == 0 || p.Proposal > v || p.State == 0 || p.State > v {
 			t.Errorf("version %d: %+v", v, p)
 		}
-	}
-	if r := (format.Range{}).Known(); r != (format.Range{Oldest: format.Batches, Newest: format.Batches}) || !strings.Contains(fmt.Sprint(r), "1") {
-		t.Errorf("who says nothing reads %v", r)
 	}
 }

@@ -30,11 +30,8 @@ jobs:
           git worktree add "$RUNNER_TEMP/old" e0b3f8e9
           go -C "$RUNNER_TEMP/old" build -o "$PWD/bin/old" ./cmd/detcd
       - if: contains(matrix.with, 'OLD=')
-        name: upgrade from the last release, and from one with an older data format
-        run: |
-          git worktree add "$RUNNER_TEMP/older" 126c0001
-          go -C "$RUNNER_TEMP/older" build -o "$PWD/bin/older" ./cmd/detcd
-          DETCD_E2E_PREVIOUS=$PWD/bin/old DETCD_E2E_OLD=$PWD/bin/older go test ./internal/e2e -run Upgrade_From
+        name: upgrade from the last release
+        run: DETCD_E2E_PREVIOUS=$PWD/bin/old go test ./internal/e2e -run Upgrade_From
       - run: sudo sysctl kernel.yama.ptrace_scope=0 # for the slow disk
       - run: make torture ${{ matrix.with }} SEED=${{ github.run_number }}${{ matrix.from }}
       - uses: actions/upload-artifact@v4

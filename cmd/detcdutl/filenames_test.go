@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -105,15 +104,10 @@ func TestFileNames_AnOldDirectoryIsMigrated(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			during(t, s, func(ctx context.Context, _ *clientv3.Client) error {
-				for ctx.Err() == nil {
-					if old, err := filepath.Glob(filepath.Join(wal, "*.log")); len(old) == 0 {
-						return err
-					}
-					time.Sleep(10 * time.Millisecond)
-				}
-				return ctx.Err()
-			})
+			during(t, s, func(context.Context, *clientv3.Client) error { return nil })
+			if old, _ := filepath.Glob(filepath.Join(wal, "*.log")); len(old) > 0 {
+				t.Errorf("after the start there is still %v", old)
+			}
 			if now := filesOf(t, c.DataDir, "member/snapshot/times-*.marks"); len(now) != times {
 				t.Errorf("the timeline had %d files, and has %v", times, now)
 			}

@@ -273,7 +273,7 @@ func TestAuth_NewPasswordsRevokeLeakedTokens(t *testing.T) {
 	revokesLeakedTokens(t, m)
 }
 
-// revokesLeakedTokens follows docs/older-builds.md#exposed-tokens-and-passwords.
+// revokesLeakedTokens follows CHANGELOG.md#security-notice-exposed-tokens-and-passwords.
 func revokesLeakedTokens(t *testing.T, m *member) {
 	leaked := []string{tokenOf(t, m, "root", "root-word"), tokenOf(t, m, "alice", "word")}
 	for _, token := range leaked {

@@ -7,9 +7,7 @@
 // against that binary, and skips those of detcd's own files. With -rewrite it regenerates the
 // expected responses in testdata. They always come from etcd, never from detcd.
 //
-// DETCD_E2E_OLD=/path/to/detcd names an earlier build for the upgrade tests. Its format versions
-// must be older than this one's. DETCD_E2E_PREVIOUS names the previous release, which may have the
-// same.
+// DETCD_E2E_PREVIOUS=/path/to/detcd names an earlier release, from 0.3.0 on, for the upgrade tests.
 //
 // DETCD_E2E_ETCD=/path/to/etcd names stock etcd for the tests that run it beside detcd. By default
 // the version in go.mod is built.

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -19,44 +18,13 @@ import (
 // newestFormat is the format version that this build brings.
 var newestFormat = fmt.Sprint(int(format.Newest))
 
-// A cluster of a build that reads one format version less is upgraded, and nothing is lost. A member that steps back too late says why it ends.
+// A cluster of a build that reads one format version less is upgraded, and nothing is lost.
 func TestUpgrade_FromOneFormatVersionLess(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	old := processtest.OldFormat.Binary(t, "detcd")
-	upgrade(t, old, holdBack, func(late *member) {
-		if state := late.awaitExit(suite.Timeout()); state.ExitCode() != 1 {
-			t.Errorf("it ended with %v, want exit code 1", state)
-		}
-		if text := late.logText(); !strings.Contains(text, "this build is too old for the cluster") ||
-			!strings.Contains(text, "Start a newer build of detcd on this data directory") || strings.Contains(text, "goroutine ") {
-			t.Errorf("it does not say what is wrong and what to do, or shows a stack:\n%s", late.logTail())
-		}
-	})
-}
-
-// The same, of the build that DETCD_E2E_OLD names. It may not know of format versions: that it ends is all that is asked of it.
-func TestUpgrade_FromAnEarlierBuild(t *testing.T) {
-	suite.Long(t, suite.RealTime)
-	t.Parallel()
-	ownFiles(t)
-	old := os.Getenv("DETCD_E2E_OLD")
-	if old == "" {
-		t.Skip("DETCD_E2E_OLD names no earlier build of detcd")
-	}
-	rollBack := func(c *cluster, last *member, old string) {
-		for _, build := range []string{old, serverBinary} {
-			for _, m := range c.others(last) {
-				m.change(build)
-			}
-		}
-	}
-	upgrade(t, old, rollBack, func(late *member) {
-		if state := late.awaitExit(suite.Timeout()); state.Success() {
-			t.Errorf("it ended with %v", state)
-		}
-	})
+	upgrade(t, old)
 }
 
 // The format is held, so all members can go back to the previous release, whatever its format.
@@ -89,9 +57,8 @@ func TestUpgrade_FromThePreviousRelease(t *testing.T) {
 }
 
 // upgrade bootstraps a cluster of an older build and upgrades it under writes, one member at a
-// time, with a step back between. refused sees one that was started with the older build again when
-// it is too late. mixed sees the cluster when its last member is still of the older build.
-func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old string), refused func(*member)) {
+// time, with a step back between. A member that steps back too late must say why it ends.
+func upgrade(t *testing.T, old string) {
 	c := newCluster(t, 3)
 	walDir := t.TempDir()
 	c.members[1].flags = append(c.members[1].flags, "--wal-dir", walDir)
@@ -115,7 +82,7 @@ func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old 
 			t.Fatalf("with %s still of the older build, the cluster is at format version %s", last.name, v)
 		}
 	}
-	mixed(c, last, old)
+	holdBack(c, last, old)
 	last.change(serverBinary)
 	for _, m := range c.members {
 		m.awaitRaised()
@@ -124,23 +91,18 @@ func upgrade(t *testing.T, old string, mixed func(c *cluster, last *member, old 
 	if text := c.leader().logText(); !strings.Contains(text, "the cluster's format version was raised") {
 		t.Errorf("the leader's log does not tell of the raise:\n%s", text)
 	}
-	eventually(t, "the WAL segments are renamed", func() error {
-		for _, dir := range []string{a.walDir(), filepath.Join(walDir, "wal"), last.walDir()} {
-			if left, _ := filepath.Glob(filepath.Join(dir, "*.log")); len(left) > 0 {
-				return fmt.Errorf("there is %v", left)
-			}
-		}
-		return nil
-	})
 	b.stop()
 	data := disktest.Tree(t, b.dir)
 	wal := disktest.Tree(t, walDir)
 	b.runBuild(old)
-	// A build from before format versions may panic on the new data.
-	b.process.MayPanic = old == os.Getenv("DETCD_E2E_OLD")
 	b.start()
-	refused(b)
-	b.process.MayPanic = false
+	if state := b.awaitExit(suite.Timeout()); state.ExitCode() != 1 {
+		t.Errorf("it ended with %v, want exit code 1", state)
+	}
+	if text := b.logText(); !strings.Contains(text, "this build is too old for the cluster") ||
+		!strings.Contains(text, "Start a newer build of detcd on this data directory") || strings.Contains(text, "goroutine ") {
+		t.Errorf("it does not say what is wrong and what to do, or shows a stack:\n%s", b.logTail())
+	}
 	disktest.SameTree(t, data, disktest.Tree(t, b.dir))
 	disktest.SameTree(t, wal, disktest.Tree(t, walDir))
 	s.awaitAcks(20)

@@ -75,10 +75,11 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 				d = mustOpenDir(t, at("data"), o)
 				for path, want := range map[string]string{
 					filepath.Join(d.Notes(), "IDENTITY"): "new", filepath.Join(d.Snapshots().Dir(), "b"): "new", filepath.Join(d.WAL().Dir(), segment): "new",
-					at(filepath.Join("data/old", place.notes, "IDENTITY")): "old", at("data/old/member/snapshot/a"): "old", at(filepath.Join(place.kept, segment)): "old",
+					at("data/old/member/IDENTITY"): "old", at("data/old/member/snapshot/a"): "old", at(filepath.Join(place.kept, segment)): "old",
 					at("data/old/member/snap"): guardText,
 				} {
-					if got, err := os.ReadFile(path); string(got) != want {
+					got, err := os.ReadFile(path)
+					if text, _, _ := strings.Cut(string(got), "checksum "); text != want {
 						t.Errorf("cut off before step %d: %s holds %q (%v), want %q", step, path, got, err, want)
 					}
 				}
@@ -93,6 +94,30 @@ func TestExchange_IsFinishedWhereverItIsCutOff(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestExchange_OfAnEarlierBuildIsFinished(t *testing.T) {
+	path := t.TempDir()
+	for name, text := range map[string]string{
+		"FORMAT":                     "detcd data directory\nformat 1\nwal inside\n",
+		"IDENTITY":                   "old",
+		"member/wal/" + oneSegment:   "old",
+		"exchange/IDENTITY":          "new",
+		"exchange/wal/" + oneSegment: "new",
+		"exchange/READY":             "old data \"old\"\nwal-dir \"\"\n",
+	} {
+		write(t, filepath.Join(path, name), text)
+	}
+	d := mustOpenDir(t, path, DirOptions{})
+	defer d.Close()
+	for name, want := range map[string]string{
+		"IDENTITY": "new", "member/wal/" + oneSegment: "new",
+		"old/IDENTITY": "old", "old/member/wal/" + oneSegment: "old",
+	} {
+		if !holdsText(filepath.Join(path, name), want) {
+			t.Errorf("%s lacks the %s data", name, want)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -10,28 +11,28 @@ import (
 	"github.com/detcd/detcd/node/storage/datadir"
 )
 
-// expectRaised opens a directory, and checks both copies of FORMAT.
-func expectRaised(t *testing.T, path string, how datadir.Options, want bool) {
+// expectRaised upgrades a directory, and checks both copies of FORMAT.
+func expectRaised(t *testing.T, path string, how datadir.Options) {
 	t.Helper()
 	d, err := datadir.Open(System, path, how)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Opened(); err != nil || d.FormatRaised() != want {
-		t.Fatalf("raised: %v, want %v; error %v", d.FormatRaised(), want, err)
+	if err := d.Upgrade(); err != nil {
+		t.Fatal(err)
 	}
-	if want && how.WALDir != "" && !System.Exists(filepath.Join(how.WALDir, "detcd-format3.wal")) {
+	if how.WALDir != "" && !System.Exists(filepath.Join(how.WALDir, "detcd-format3.wal")) {
 		t.Fatal("nothing keeps older builds from the --wal-dir")
 	}
 	for _, dir := range []string{path, filepath.Join(path, memberName)} {
 		text, err := ReadNote(filepath.Join(dir, formatName))
-		if err != nil || strings.Contains(text, "\nformat 3\n") != want {
+		if err != nil || !strings.Contains(text, "\nformat 3\n") {
 			t.Fatalf("FORMAT in %s is %q, error %v", dir, text, err)
 		}
 	}
 }
 
-func TestRaiseFormat_SurvivesACrashAndTheLossOfFORMAT(t *testing.T) {
+func TestUpgrade_SurvivesACrashAndTheLossOfFORMAT(t *testing.T) {
 	for _, apart := range []bool{false, true} {
 		for step, done := 0, false; !done; step++ {
 			path := t.TempDir()
@@ -43,17 +44,25 @@ func TestRaiseFormat_SurvivesACrashAndTheLossOfFORMAT(t *testing.T) {
 				how.WALDir = t.TempDir()
 				how.WALPath = how.WALDir
 			}
+			for _, dir := range []string{path, filepath.Join(path, memberName)} {
+				text := "detcd data directory\nformat 2\nwal inside\nwal-dir \"\"\nlived true\n"
+				err := errors.Join(System.MakeDir(dir),
+					datadir.WriteNote(System, filepath.Join(dir, formatName), text))
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			segment := filepath.Join(cmp.Or(how.WALDir, filepath.Join(path, memberName)), "wal", oneSegment)
+			write(t, segment, "entries")
 			system := &dying{System, 100}
 			d, err := datadir.Open(system, path, how)
 			if err != nil {
 				t.Fatal(err)
 			}
-			segment := filepath.Join(d.LogPath(), oneSegment)
-			write(t, segment, "entries")
 			write(t, filepath.Join(d.SnapshotPath(), "reach"), "position")
 			system.left = step
-			done = survives(0, func(datadir.Files) { err = d.RaiseFormat() })
-			expectRaised(t, path, how, step > 1 || step == 1 && !apart)
+			done = survives(0, func(datadir.Files) { err = d.Upgrade() })
+			expectRaised(t, path, how)
 
 			err = errors.Join(err, os.Rename(segment, strings.TrimSuffix(segment, ".log")+".seg"),
 				os.Remove(filepath.Join(path, formatName)),
@@ -61,7 +70,7 @@ func TestRaiseFormat_SurvivesACrashAndTheLossOfFORMAT(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			expectRaised(t, path, how, true)
+			expectRaised(t, path, how)
 		}
 	}
 }

@@ -62,8 +62,8 @@ func TestOpenDir_KeepsEtcdAwayFromALogOfItsOwnPlace(t *testing.T) {
 	walDir := filepath.Join(t.TempDir(), "wal")
 	path := lived(t, filepath.Join(t.TempDir(), "data"), walDir)
 	for range 2 {
-		if found, _ := filepath.Glob(filepath.Join(walDir, "*.wal")); len(found) != 1 {
-			t.Fatalf("%q keep etcd away, want one file", found)
+		if found, _ := filepath.Glob(filepath.Join(walDir, "*.wal")); len(found) != 2 {
+			t.Fatalf("%q keep etcd and older builds away, want one file for each", found)
 		}
 		if err := os.Remove(filepath.Join(walDir, guardName)); err != nil {
 			t.Fatal(err)
@@ -172,14 +172,14 @@ func earlierBuildFinds(path string) error {
 // The notes of an earlier build stay where it looks for them, until they are gathered. Wherever
 // that is cut off, this build finds all of them, and the earlier one finds them or refuses the
 // directory.
-func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
+func TestUpgrade_IsFinishedAfterAnyStep(t *testing.T) {
 	defer func() { renameTmpFile, removePath = os.Rename, os.Remove }()
 	cut := errors.New("cut off")
 	for step, done := 0, false; !done; step++ {
 		path := disktest.DataDir(t, disktest.Users)
 		write(t, filepath.Join(path, "CORRUPT"), "member 1\nwhy\n")
 		d := mustOpenDir(t, path, DirOptions{})
-		if err := errors.Join(d.Opened(), earlierBuildFinds(path)); err != nil || !d.HasLegacyLayout() {
+		if err := earlierBuildFinds(path); err != nil || !d.HasLegacyLayout() {
 			t.Fatalf("before: %v", err)
 		}
 		left := step
@@ -195,7 +195,7 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 			}
 			return os.Remove(path)
 		}
-		err := d.MigrateMetadata()
+		err := d.Upgrade()
 		if done = err == nil; !done && !errors.Is(err, cut) {
 			t.Fatal(err)
 		}
@@ -207,7 +207,7 @@ func TestGather_IsFinishedWhereverItIsCutOff(t *testing.T) {
 			t.Errorf("cut off before step %d: an earlier build takes it for something else: %v", step, err)
 		}
 		d = mustOpenDir(t, path, DirOptions{})
-		if err := d.MigrateMetadata(); err != nil || d.HasLegacyLayout() || !d.HasRun() {
+		if err := d.Upgrade(); err != nil || d.HasLegacyLayout() || !d.HasRun() {
 			t.Errorf("cut off before step %d: error %v, beside %v, lived %v", step, err, d.HasLegacyLayout(), d.HasRun())
 		}
 		for name, want := range map[string]string{"IDENTITY": "cluster cc5adfa55014e9f9\nmember 9c909e0fb5a33cf8\n", "CORRUPT": "member 1\nwhy\n"} {

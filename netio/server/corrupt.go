@@ -30,8 +30,6 @@ func (s *Server) handleFailure(err error) error {
 		s.recordFailure(err)
 		return s.startup.ExplainHalt(err)
 	}
-	s.metadataMu.Lock()
-	defer s.metadataMu.Unlock()
 	recordErr := s.dir.FilesMissing() // the path may lead to another member's directory
 	if recordErr == nil {
 		recordErr = s.startup.WriteCorruptMarker(s.self, err)

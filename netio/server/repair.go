@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"go.uber.org/zap"
@@ -31,15 +32,14 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, payload [
 	case err != nil:
 		return err
 	case !s.progress.running.Load():
-		return fmt.Errorf("this member is still starting; %w", call.ErrNoMemberRemoved)
+		return errors.New("this member is still starting")
 	case old == s.self || s.peers.ConnectedFor(old) > 0:
 		return fmt.Errorf("cannot replace member %x while it is running and connected. Check "+
-			"whether another process uses a copy of its data directory; %w",
-			uint64(old), call.ErrNoMemberRemoved)
+			"whether another process uses a copy of its data directory", uint64(old))
 	}
 	var result error
 	if err := s.driver.Begin(ctx, func(m call.Replica, done func()) func() {
-		call.Replace(m, req.Replacement(old, s.config.StrictReconfig), func(err error) {
+		call.Replace(m, req.Replacement(old), func(err error) {
 			result = err
 			done()
 		})

@@ -208,7 +208,7 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 func TestRepairFromPeers_ARunningMemberDoesNotReplaceItself(t *testing.T) {
 	servers := startThree(t, func(*config.Member) {})
 	s := servers[0]
-	replacement := boot.ReplacementRequest{Recorded: true, URLs: s.startup.AdvertisePeerURLs}
+	replacement := boot.ReplacementRequest{URLs: s.startup.AdvertisePeerURLs}
 	err := s.replaceMember(bounded(t), s.self, replacement.Encode())
 	if err == nil || !strings.Contains(err.Error(), "while it is running") {
 		t.Errorf("error %v", err)

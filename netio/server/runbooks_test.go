@@ -1,12 +1,12 @@
 package server
 
 import (
+	"bytes"
 	"errors"
 	"net/url"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -14,7 +14,6 @@ import (
 	"github.com/detcd/detcd/netio/disk/disktest"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Runbooks for etcd know nothing but DATA/member: they remove it for a new member, and put a
@@ -96,26 +95,34 @@ func TestRunbooks_KnowOnlyMember(t *testing.T) {
 	holds("only member/ was copied", "later")
 }
 
-// The notes of an earlier build stay in their places until the cluster's format version says that
-// it can't come back. Then they are moved while the member runs.
-func TestGatherNotes_OnceTheClusterHasGoneOn(t *testing.T) {
+// A refused start leaves the directory to the build that wrote it.
+func TestStart_UpgradesAnOldDirectoryUnlessItIsRefused(t *testing.T) {
 	c := loopback(t)
 	c.DataDir = disktest.DataDir(t, disktest.Early)
-	d, err := disk.OpenDir(c.DataDir, disk.DirOptions{})
-	if err != nil || !d.HasLegacyLayout() {
-		t.Fatalf("error %v, or the notes were moved too early", err)
-	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
-	s := start(t, c)
-	for ctx := bounded(t); s.dir.HasLegacyLayout(); time.Sleep(time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("at format version %d the notes are still beside member/", s.driver.Status().Format)
+	segment := filepath.Join(c.DataDir, "member", "wal", "wal-0000000000000001.log")
+	flipHeader := func() {
+		f, err := os.OpenFile(segment, os.O_RDWR, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := make([]byte, 1)
+		_, readErr := f.ReadAt(b, 20)
+		_, err = f.WriteAt([]byte{^b[0]}, 20)
+		if err := errors.Join(readErr, err, f.Close()); err != nil {
+			t.Fatal(err)
 		}
 	}
-	if v := s.driver.Status().Format; v < format.MemberDir {
-		t.Errorf("they were moved at version %d", v)
+	flipHeader()
+	if _, err := Start(c); err == nil {
+		t.Fatal("it starts with a damaged WAL")
+	}
+	if text, _ := os.ReadFile(filepath.Join(c.DataDir, "FORMAT")); !bytes.Contains(text, []byte("format 1\n")) {
+		t.Errorf("after a refused start, FORMAT is %q", text)
+	}
+	flipHeader()
+	s := start(t, c)
+	if s.dir.HasLegacyLayout() {
+		t.Error("the metadata files are still beside member/")
 	}
 	stop(t, s)
 	s = start(t, c)

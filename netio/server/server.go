@@ -87,7 +87,6 @@ type Server struct {
 	// them.
 	listeners  []listener
 	clientTLS  *tls.Credentials // nil if no listener uses TLS
-	metadataMu sync.Mutex       // held to write or move metadata files at run time
 	closeFiles func() error     // nil until the event loop runs
 	progress   startProgress
 	joined     chan struct{} // closed by the member
@@ -297,7 +296,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 		Space: &quota.SpacePorts{Lane: s.driver.OptionalLane(), MemoryLimit: s.memory.Limit,
 			SeparateWAL: volume.Separate(s.startup.Dir.LogPath(), s.startup.Dir.SnapshotPath())},
 		Serves: s.isReady, Backup: s.backupPorts(), Follow: s.followPorts(),
-		RaiseDirFormat: s.raiseDirFormat, Compacted: s.metrics.ObserveCompaction,
+		Compacted: s.metrics.ObserveCompaction,
 	}
 	ports.WALDisk, ports.SnapshotDisk = s.metrics.Disks(s.dir.WAL(), s.dir.Snapshots(), s.progress.observeRead)
 	s.memory.Configure(&nodeConfig.Limits, &ports, s.progress.loadedPercent)
@@ -415,8 +414,6 @@ func (s *Server) serveWhenJoined() {
 	})
 	s.runPeriodically(clockCheckInterval, s.checkClocks)
 	s.finishRepair()
-	s.migrateMetadataFiles()
-	s.migrateEtcdGuard()
 }
 
 // awaitInterval is the polling interval of await.

@@ -142,11 +142,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Handshake, 
 	if shouldNotify {
 		t.notifyFormats(g)
 	}
-	response := verdict
-	if verdict == links.WrongFormat && g.Formats.Reads.Newest == 0 {
-		response = links.WrongVersion // detcd 0.1.0 does not know WrongFormat
-	}
-	if _, err := conn.Write(t.handshakeFor(g.From, response)); err != nil {
+	if _, err := conn.Write(t.handshakeFor(g.From, verdict)); err != nil {
 		return nil, g, fmt.Errorf("send handshake response: %w", err)
 	}
 	switch verdict {
@@ -172,7 +168,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Handshake, 
 // serveInbound registers an inbound connection, and reads from it until it closes.
 func (p *peer) serveInbound(conn net.Conn, g links.Handshake) {
 	c := newConnection(conn, g)
-	register := func() links.Conn { return p.link.Accepted(p.t.instant(), c.id, c.duplex) }
+	register := func() links.Conn { return p.link.Accepted(p.t.instant(), c.id) }
 	err := p.addConn(c, register)
 	if err == nil {
 		p.readLoop(c)

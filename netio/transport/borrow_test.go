@@ -3,10 +3,8 @@ package transport
 import (
 	"context"
 	"crypto/x509"
-	"encoding/binary"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +13,6 @@ import (
 	"github.com/detcd/detcd/netio/tls/tlstest"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire/frame"
-	"github.com/detcd/detcd/node/wire/links"
 )
 
 // bothWays waits until messages go both ways between a and b, which a can't dial.
@@ -125,44 +122,4 @@ func TestTransport_BorrowsNothingWhereALineIsCut(t *testing.T) {
 	}
 	line.Set(processtest.Fault{})
 	reach(t, a, b, 2, "after")
-}
-
-// A member of an older build takes nothing but answers to its pings on a connection that it has
-// dialled.
-func TestTransport_SendsNothingOverAnOlderPeersConnection(t *testing.T) {
-	host := open(t, 1, nil)
-	host.SetPeers([]port.Peer{{ID: 2, URLs: []string{nowhere}}})
-	conn, err := net.Dial("tcp", strings.TrimPrefix(host.url, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if _, err := conn.Write(encodeHandshake(links.Handshake{Version: links.DuplexVersion - 1, Oldest: 1, Cluster: testCluster, From: 2, To: 1})); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := readHandshake(conn); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "attempts to dial", func() bool {
-		host.Send(2, port.Urgent, []byte("lost"))
-		s, _ := host.Peer(2)
-		return s.DialFailures > 3 && !s.HeardSince.IsZero()
-	})
-	if _, err := conn.Write(appendPing(nil, 7)); err != nil {
-		t.Fatal(err)
-	}
-	f, err := frame.NewReader(conn).Next()
-	if err != nil || f.Kind != frame.Pong || binary.LittleEndian.Uint64(f.Payload) != 7 {
-		t.Errorf("%+v came, error %v; want an answer to the ping", f, err)
-	}
-	host.Send(2, port.Urgent, []byte("lost"))
-	if err := conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
-	if n, _ := conn.Read(make([]byte, 1)); n > 0 {
-		t.Error("something comes that the peer has not asked for")
-	}
-	if n := host.log.count("although it can connect to this member"); n != 1 {
-		t.Errorf("%d lines say that messages are lost: %q", n, host.log.all())
-	}
 }

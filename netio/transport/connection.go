@@ -26,12 +26,9 @@ const slowWrite, minBatchBytes = 20 * time.Millisecond, 4 << 10
 // connection is a peer connection that has completed its handshake.
 type connection struct {
 	net.Conn
-	id      links.Conn
-	url     string       // empty for an inbound connection
-	formats format.Range // format versions that the peer reads
-	// duplex is set if messages flow both ways. In older protocol versions, only the dialer sends
-	// them.
-	duplex     bool
+	id         links.Conn
+	url        string        // empty for an inbound connection
+	formats    format.Range  // format versions that the peer reads
 	readerDone chan struct{} // closed when readLoop returns
 
 	// writeMu is held while hasWriter is being set, and while the reader handles a ping.
@@ -44,7 +41,7 @@ type connection struct {
 }
 
 func newConnection(conn net.Conn, g links.Handshake) *connection {
-	return &connection{Conn: conn, formats: g.Formats.Reads.Known(), duplex: g.Duplex(), readerDone: make(chan struct{})}
+	return &connection{Conn: conn, formats: g.Formats.Reads, readerDone: make(chan struct{})}
 }
 
 // writeLoop writes to the connection that the link has selected, until the peer is stopped.
@@ -211,9 +208,6 @@ func (p *peer) read(c *connection) error {
 		f, err := r.Next()
 		if err != nil {
 			return err
-		}
-		if (f.Kind == frame.Pong) != dialled && !c.duplex {
-			return fmt.Errorf("%w: kind %d in the wrong direction", frame.ErrInvalid, f.Kind)
 		}
 		switch f.Kind {
 		case frame.Data:

@@ -18,14 +18,13 @@
 //	| magic | version | oldest | verdict | reads | up to | needs | cluster | from | to | origin | crc |
 //
 // version and oldest are the sender's newest and oldest protocol versions. Both sides use the
-// newest common one. From version 3 on, messages and pings may flow both ways on a connection;
-// before that, the listener sends only pongs. The response's verdict accepts the dialer, or gives
-// the reason for rejecting it. crc is the CRC-32C of all preceding bytes.
+// newest common one. Messages and pings may flow both ways on a connection. The response's verdict
+// accepts the dialer, or gives the reason for rejecting it. crc is the CRC-32C of all preceding
+// bytes.
 //
 // reads and up to are the oldest and newest format versions (package format) that the sender can
-// read. needs is the newest one that it may send. detcd 0.1.0 reads version 1, sends zeros in all
-// three, and ignores them on receipt. If either side cannot read the version that the other needs,
-// neither direction connects, so no member receives data that it cannot read.
+// read. needs is the newest one that it may send. If either side cannot read the version that the
+// other needs, neither direction connects, so no member receives data that it cannot read.
 //
 // origin is port.Formats.Origin. Earlier builds send zero, and ignore it.
 //

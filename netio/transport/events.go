@@ -53,8 +53,8 @@ func (p *peer) connectedEvent(c *connection) peerEvent {
 
 // dialFailedEvent returns the event for a failed dial. p.mu must be held.
 func (p *peer) dialFailedEvent(url string, err error) peerEvent {
-	// The peer has an inbound connection here, but it carries no messages to the peer: the peer's
-	// build is not duplex, or the outbound connection was cut.
+	// The peer has an inbound connection here, but it carries no messages to the peer: the outbound
+	// connection was cut.
 	dropping := p.link.HasInbound() && p.out == nil
 	text := fmt.Sprint(withoutSource(err), dropping)
 	changed := p.logged.failures[url] != text

@@ -26,7 +26,6 @@ func TestTransport_RefusesAGuestThatDoesNotReadWhatIsNeeded(t *testing.T) {
 		guest port.Formats
 		want  links.Verdict
 	}{
-		{"detcd 0.1.0, which has no word for it", port.Formats{}, links.WrongVersion},
 		{"an older build", saying(1, 1), links.WrongFormat},
 		{"the same build, in a cluster that was not raised yet", saying(2, 1), links.Accepted},
 		{"a newer build", port.Formats{Reads: format.Range{Oldest: 2, Newest: 3}, Needs: 2}, links.Accepted},

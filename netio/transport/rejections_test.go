@@ -50,7 +50,7 @@ func TestTransport_RefusesOtherVersions(t *testing.T) {
 	for _, c := range []struct {
 		oldest, newest uint16
 		want           links.Verdict
-	}{{links.Protocol + 1, 7, links.WrongVersion}, {0, 0, links.WrongVersion}, {1, 7, links.Accepted}, {0, 1, links.Accepted}} {
+	}{{links.Protocol + 1, 7, links.WrongVersion}, {0, 0, links.WrongVersion}, {1, 7, links.Accepted}, {0, 2, links.WrongVersion}} {
 		conn, err := net.Dial("tcp", strings.TrimPrefix(host.url, "http://"))
 		if err != nil {
 			t.Fatal(err)

@@ -18,7 +18,6 @@ const (
 	taskFullBackup
 	taskEtcd
 	taskPrune
-	taskFormat
 	// TaskIntact is the check that no uploaded object is missing. It indexes BackupStatus.Failing.
 	TaskIntact
 	taskCount
@@ -31,7 +30,6 @@ var tasks = [taskCount]struct{ cause, action string }{
 	taskFullBackup: {"full_backup", "upload a full backup"},
 	taskEtcd:       {"etcd_snapshot", "upload the snapshot file for etcdutl"},
 	taskPrune:      {"prune", "prune old backups"},
-	taskFormat:     {"format_held", "start backups"},
 	TaskIntact:     {"objects_missing", "find all uploaded backups"},
 }
 

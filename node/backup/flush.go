@@ -7,7 +7,6 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -73,8 +72,7 @@ func (s *Uploader) Flush(done func()) {
 	_, term := machine.Applied()
 	i := slices.IndexFunc(s.leaderships, func(l leadership) bool { return l.term == term })
 	switch {
-	case i < 0 || s.env.Err() != nil || machine.Format() < format.Backups ||
-		machine.Phase() == logentry.Copying:
+	case i < 0 || s.env.Err() != nil || machine.Phase() == logentry.Copying:
 		s.endFlush()
 	case machine.BackupProgress().History == "":
 		s.failFlush("backups have not started yet")

@@ -80,8 +80,6 @@ func (p *Ports) object(history string, kind archive.Kind, end position) archive.
 
 // Hooks are the queries that continuous backup makes of other layers.
 type Hooks struct {
-	// FormatObstacle explains why the format version stays too old for backups, or returns nil.
-	FormatObstacle func() error
 	// MustUnpin reports whether a view with this CompactRevision keeps too many compacted versions.
 	MustUnpin func(compacted int64) bool
 	// StateHashAt returns this member's state hash at a recent entry.
@@ -97,8 +95,6 @@ type Uploader struct {
 	ports *Ports
 	views *state.Views
 	log   *raftlog.Log
-	// formatObstacle is Hooks.FormatObstacle.
-	formatObstacle func() error
 	// stateHashAt is Hooks.StateHashAt.
 	stateHashAt func(uint64) (uint64, bool)
 	// published is Hooks.Published.
@@ -138,15 +134,14 @@ func New(
 	env *core.Env, ports *Ports, hooks Hooks, log *raftlog.Log, views *state.Views, p core.Proposer,
 ) *Uploader {
 	return &Uploader{
-		env:            env,
-		ports:          ports,
-		views:          views,
-		log:            log,
-		formatObstacle: hooks.FormatObstacle,
-		stateHashAt:    hooks.StateHashAt,
-		published:      hooks.Published,
-		propose:        p.ProposeBackupNote,
-		fullBackups:    fullBackupUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin},
+		env:         env,
+		ports:       ports,
+		views:       views,
+		log:         log,
+		stateHashAt: hooks.StateHashAt,
+		published:   hooks.Published,
+		propose:     p.ProposeBackupNote,
+		fullBackups: fullBackupUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin},
 	}
 }
 
@@ -245,11 +240,9 @@ func (s *Uploader) Tick(now port.Instant) {
 		s.env.Machine().Phase() == logentry.Copying {
 		return
 	}
-	if s.env.Machine().Format() < format.Backups {
-		s.blocked.report(s.env, taskFormat, s.formatObstacle())
-		return
+	if s.env.Machine().Format() < s.env.Config().FloorFormat() {
+		return // an upload could not be recorded yet
 	}
-	s.blocked.report(s.env, taskFormat, nil)
 	if state.History == "" {
 		s.run = nil
 		if !s.proposing {

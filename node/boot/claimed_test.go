@@ -52,7 +52,7 @@ func (p *goneAfterAnswer) RequestReplacement(
 	url string, _ uint64, _ port.MemberID, _ ReplacementRequest,
 ) (string, error) {
 	if url == "http://a:1" || p.answered {
-		return "no leader; " + call.ErrNoMemberRemoved.Error(), nil
+		return "no leader", nil
 	}
 	p.answered = true
 	return call.ErrRemovedBefore.Error(), nil

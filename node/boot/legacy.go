@@ -4,30 +4,29 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
+	"slices"
 
-	"github.com/detcd/detcd/node/api/call"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/node/storage/wal"
 )
 
-// Before data format 13 a cluster removes the old member and adds a learner in two steps, and
-// records no repair. So the member keeps the file REPAIR while the outcome of its request is
-// unknown, and until the learner has been promoted.
+// Before data format 13 a cluster removed the old member and added a learner in two steps, and
+// recorded no repair. So the member kept the file REPAIR until the learner was promoted. This build
+// writes no such file, but finishes the repair that one describes.
 
 const (
 	repairName = "REPAIR"
 	repairText = "cluster %x\nreplaces %x\nvotes %t\n"
-	repairURLs = "peer-urls "
 )
 
 // repairRecord is the content of REPAIR.
 type repairRecord struct {
 	cluster  uint64
 	old      port.MemberID
-	wasVoter bool     // the old member's role
-	urls     []string // of the new member; nil: those of --initial-cluster
+	wasVoter bool // the old member's role
 }
 
 // readRepair returns nil if no repair is in progress.
@@ -44,21 +43,10 @@ func (s *Start) readRepair() (*repairRecord, error) {
 		return nil, err
 	}
 	r := &repairRecord{}
-	if _, urls, found := strings.Cut(text, repairURLs); found {
-		r.urls = strings.Split(strings.TrimSpace(urls), ",")
-	}
 	if _, err := fmt.Sscanf(text, repairText, &r.cluster, &r.old, &r.wasVoter); err != nil || readErr != nil {
 		return nil, fmt.Errorf("%s is corrupt: %q; remove it, and start with --repair-from-peers"+seeReplace, s.metadataPath(repairName), text)
 	}
 	return r, nil
-}
-
-func (r *repairRecord) text() string {
-	text := fmt.Sprintf(repairText, r.cluster, uint64(r.old), r.wasVoter)
-	if r.urls != nil {
-		text += repairURLs + strings.Join(r.urls, ",") + "\n"
-	}
-	return text
 }
 
 // repairLeftOldWAL reports whether a repair has begun, and only the old member's WAL is left: a
@@ -88,42 +76,16 @@ func (s *Start) checkLegacyRepair() error {
 		s.metadataPath(repairName), s.Dir.LogPath(), s.repairCommandHint())
 }
 
-// needsLegacyRepair reports whether a peer's response means that its data format is too old. Data
-// with a history id is newer than such a cluster, and is never discarded for it.
-func needsLegacyRepair(resp string, w ReplacementRequest) bool {
-	tooOld := resp == call.ErrNoRepairRecords.Error() || resp == legacyMalformedResponse
-	return tooOld && w.History == 0
-}
-
-// legacyMalformedResponse is how a build before data format 13 responds to a Wish with Recorded.
-const legacyMalformedResponse = "the question can't be read; is that member's build another one?"
-
-// requestLegacyRepair requests the repair r from a peer. stored is the content of REPAIR, or nil.
-// The file stays only if the old member may have been removed for this repair. Otherwise a member
-// that the operator has removed could come back.
-func (s *Start) requestLegacyRepair(url string, r, stored *repairRecord) (resp string, refusal, err error) {
-	isRetry := stored != nil && stored.old == r.old
-	if stored != nil {
-		// The old member may be a replacement that was damaged before its promotion.
-		r.wasVoter = r.wasVoter || stored.wasVoter
+// legacyRepairAdded reports whether such a repair has removed old, and has also added its
+// replacement, which has not started.
+func (s *Start) legacyRepairAdded(peer memberList, old port.MemberID, urls []string) bool {
+	if r, _ := s.readRepair(); r == nil || r.old != old { // Finish reports an unreadable file
+		return false
 	}
-	if isRetry && stored.urls != nil {
-		r.urls = stored.urls
-	}
-	if err := s.WriteNote(repairName, r.text()); err != nil {
-		return "", nil, err
-	}
-	resp, refusal = s.Peers.RequestReplacement(url, r.cluster, r.old, ReplacementRequest{Retry: isRetry, URLs: r.urls})
-	noEffect := resp == call.ErrRemovedBefore.Error() ||
-		!isRetry && strings.HasSuffix(resp, call.ErrNoMemberRemoved.Error())
-	switch {
-	case refusal != nil || !noEffect:
-	case stored != nil && !isRetry:
-		err = s.WriteNote(repairName, stored.text())
-	default:
-		err = s.FileSystem.Remove(s.metadataPath(repairName))
-	}
-	return resp, refusal, err
+	members, _ := s.fetchMembers(peer.url, peer.cluster) // the next start asks again
+	return slices.ContainsFunc(members, func(m *pb.Member) bool {
+		return hasPeerURLs(m, urls) && len(m.GetClientURLs()) == 0
+	})
 }
 
 // finishLegacyRepair removes REPAIR once the member has its predecessor's role. It returns the

@@ -14,7 +14,7 @@ import (
 )
 
 // A note is a small metadata file that records a member's identity or an operation on it. Notes
-// are in member/, or beside it while a rollback to an earlier build is possible.
+// are in member/, or beside it until the directory of an earlier build is upgraded.
 
 // WriteNote durably writes a metadata file. It omits the checksum in the legacy layout, as earlier
 // builds would read it as text.

@@ -8,7 +8,6 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/datadir"
-	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -40,9 +39,6 @@ func Recover(m FileSystem, dir *datadir.Dir, opts Recovery) (result offline.Reco
 		}
 		return to, err
 	})
-	if err == nil && dir.FormatRaised() {
-		err = wal.Rename(m.Disk(staged.Log))
-	}
 	if err != nil {
 		return result, err
 	}
@@ -56,10 +52,10 @@ func Recover(m FileSystem, dir *datadir.Dir, opts Recovery) (result offline.Reco
 // RecoverToPoint performs a point-in-time recovery into a new directory. The member that retained the
 // past state is the new cluster's only voter.
 func RecoverToPoint(m FileSystem, dir *datadir.Dir, past *offline.RestorePoint, opts offline.NewClusterOptions) (result offline.Recovered, err error) {
-	if result, err = past.RecoverAsNew(opts, portsOf(m, dir)); err != nil {
+	if err := dir.Upgrade(); err != nil {
 		return result, err
 	}
-	if err := renameFiles(m, dir); err != nil {
+	if result, err = past.RecoverAsNew(opts, portsOf(m, dir)); err != nil {
 		return result, err
 	}
 	return result, WriteIdentity(m, dir.Notes(), Identity{Self: result.Member, Cluster: result.Cluster})
@@ -98,9 +94,6 @@ func Restore(m FileSystem, dir *datadir.Dir, opts Restoration) (revision int64, 
 		return state, err
 	})
 	if err != nil {
-		return 0, err
-	}
-	if err := renameFiles(m, dir); err != nil {
 		return 0, err
 	}
 	return revision, WriteIdentity(m, dir.Notes(), Identity{Self: ident.Self, Cluster: ident.Cluster})

@@ -28,7 +28,7 @@ import (
 //  2. It moves its old data aside atomically, and joins under the new id.
 //
 // After a crash it starts over, and the replicated state makes step 1 idempotent. node/members.md
-// explains why this is safe. legacy.go has the extra steps before data format 13.
+// explains why this is safe. legacy.go finishes a repair that began before data format 13.
 
 // Repairable reports whether --repair-from-peers can fix the error of a failed start.
 func Repairable(m FileSystem, err error) bool {
@@ -355,18 +355,15 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 		return nil, nil, err
 	}
 	req := ReplacementRequest{
-		URLs:     st.ownURLs,
-		Recorded: true,
-		HasData:  remains.HasData,
-		History:  uint64(remains.History),
+		URLs:    st.ownURLs,
+		HasData: remains.HasData,
+		History: uint64(remains.History),
 	}
-	wasVoter := false
 	for _, list := range st.lists {
 		for _, m := range list.members {
 			if m.GetID() != uint64(old) {
 				continue
 			}
-			wasVoter = wasVoter || !m.GetIsLearner()
 			if advertised := sorted(s.AdvertisePeerURLs); hasPeerURLs(m, advertised) {
 				req.URLs = advertised // it has moved, and --initial-cluster is out of date
 			}
@@ -376,7 +373,7 @@ func (s *Start) requestReplacement(st *repairState, old port.MemberID) (ident *I
 		if list.cluster != st.cluster {
 			continue
 		}
-		ident, refusal, err := s.requestReplacementFrom(list, old, req, wasVoter)
+		ident, refusal, err := s.requestReplacementFrom(list, old, req)
 		if ident != nil || err != nil {
 			return ident, nil, err
 		}
@@ -411,24 +408,15 @@ func (s *Start) remainingHistory(st *repairState) (identity.DiskContents, error)
 // requestReplacementFrom sends the request to one peer. After a refusal the caller tries the next
 // peer. err fails the start.
 func (s *Start) requestReplacementFrom(
-	peer memberList, old port.MemberID, req ReplacementRequest, wasVoter bool,
+	peer memberList, old port.MemberID, req ReplacementRequest,
 ) (ident *Identity, refusal, err error) {
-	stored, err := s.readRepair()
-	if err != nil {
-		return nil, nil, err
-	}
-	var resp string
-	if stored == nil || stored.old != old {
-		resp, refusal = s.Peers.RequestReplacement(peer.url, peer.cluster, old, req)
-	}
-	if stored != nil && stored.old == old || refusal == nil && needsLegacyRepair(resp, req) {
-		record := &repairRecord{cluster: peer.cluster, old: old, wasVoter: wasVoter, urls: req.URLs}
-		resp, refusal, err = s.requestLegacyRepair(peer.url, record, stored)
-		req.URLs = record.urls
+	resp, refusal := s.Peers.RequestReplacement(peer.url, peer.cluster, old, req)
+	if resp == call.ErrRemovedBefore.Error() && s.legacyRepairAdded(peer, old, req.URLs) {
+		resp = ""
 	}
 	switch {
-	case refusal != nil || err != nil:
-		return nil, refusal, err
+	case refusal != nil:
+		return nil, refusal, nil
 	case resp == call.ErrRemovedBefore.Error():
 		return nil, nil, call.ErrRemovedBefore
 	case resp == call.ErrOtherClusterHistory.Error():

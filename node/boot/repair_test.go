@@ -2,7 +2,6 @@ package boot
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -30,6 +29,9 @@ type twoPeers struct {
 
 const newID = 9
 
+// storedRepair is the file REPAIR of a build before format 13.
+const storedRepair = "cluster 7\nreplaces 2\nvotes false\npeer-urls http://e:1\n"
+
 func (*twoPeers) Prepare() error                 { return nil }
 func (*twoPeers) Log(port.Level, string, ...any) {}
 func (*twoPeers) Muted() bool                    { return false }
@@ -56,13 +58,11 @@ func (p *twoPeers) RequestReplacement(url string, _ uint64, old port.MemberID, w
 	error) {
 	switch {
 	case url == "http://a:1":
-		return fmt.Sprint("no leader; ", call.ErrNoMemberRemoved), nil
-	case w.Recorded:
-		return call.ErrNoRepairRecords.Error(), nil
-	case p.now == nil && !w.Retry:
+		return "no leader", nil
+	case p.now != nil && p.now.ID == newID: // the request is repeated
+		return "", nil
+	case p.now == nil || p.now.ID != uint64(old):
 		return call.ErrRemovedBefore.Error(), nil
-	case p.now != nil && p.now.ID != uint64(old):
-		return fmt.Sprint("another member is there; ", call.ErrNoMemberRemoved), nil
 	}
 	p.now = &pb.Member{ID: newID, PeerURLs: w.URLs}
 	return "", nil
@@ -102,7 +102,6 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 			}
 		}
 		who, err := s.Begin(c.damage)
-		r, _ := s.readRepair()
 		if removed {
 			if _, again := s.Begin(nil); !errors.Is(err, call.ErrRemovedBefore) ||
 				c.peers.now != nil {
@@ -110,7 +109,6 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 					c.peers.now)
 			}
 		} else if err = errors.Join(err, s.CheckCorruptMarker(newID)); err != nil || who.Self != newID ||
-			!r.wasVoter ||
 			!slices.Equal(c.peers.now.PeerURLs, s.AdvertisePeerURLs) {
 			t.Errorf("%s: it is %+v, and the cluster has %v: %v", name, who, c.peers.now, err)
 		}
@@ -131,8 +129,7 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 	if err := s.open(); err != nil {
 		t.Fatal(err)
 	}
-	note := repairRecord{cluster: 7, old: 2, urls: []string{"http://e:1"}}
-	if err := errors.Join(s.WriteNote(repairName, note.text()),
+	if err := errors.Join(s.WriteNote(repairName, storedRepair),
 		WriteIdentity(tree, s.Dir.Notes(), Identity{Self: newID, Cluster: 7})); err != nil {
 		t.Fatal(err)
 	}
@@ -276,8 +273,7 @@ func TestRepair_FlagsWithoutPeers(t *testing.T) {
 		s := besideOldWAL(t, Identity{Self: 2, Cluster: 7})
 		s.InitialCluster = "e=http://e:1"
 		if interrupted {
-			note := repairRecord{cluster: 7, old: 2, urls: []string{"http://e:1"}}
-			if err := s.WriteNote(repairName, note.text()); err != nil {
+			if err := s.WriteNote(repairName, storedRepair); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -313,4 +309,25 @@ func TestRepair_DoesNotWaitWhenNoFileNamesTheMember(t *testing.T) {
 	if _, err := s.Begin(wal.ErrCorrupt); !errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("error %v", err)
 	}
+}
+
+// beginFounder begins the first start of one of three founding members.
+func beginFounder(t *testing.T, walDir string) (*Start, Identity) {
+	t.Helper()
+	host := world.New(1, nil).AddHost(1, 0)
+	host.Begin()
+	tree := host.Tree()
+	s := &Start{FileSystem: tree, Logger: &twoPeers{},
+		Flags: Flags{Name: "a", DataDir: "/data", WALDir: walDir,
+			AdvertisePeerURLs: []string{"http://a:1"},
+			InitialCluster:    "a=http://a:1,b=http://b:1,c=http://c:1"}}
+	s.OpenDir = func() (*datadir.Dir, error) {
+		return datadir.Open(tree, s.DataDir, datadir.Options{WALDir: walDir, WALPath: walDir,
+			Lock: func(string) error { return nil }})
+	}
+	who, err := s.Begin(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, who
 }

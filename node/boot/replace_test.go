@@ -5,15 +5,12 @@ import (
 	"testing"
 )
 
-// The first two texts are also those of builds before format 13.
 func TestWish_RoundTrip(t *testing.T) {
 	urls := []string{"http://a:1", "http://a:2"}
 	for word, wish := range map[string]ReplacementRequest{
-		"first":      {URLs: urls},
-		"again":      {URLs: urls, Retry: true},
-		"empty":      {URLs: urls, Recorded: true},
-		"history=0":  {URLs: urls, Recorded: true, HasData: true},
-		"history=ab": {URLs: urls, Recorded: true, HasData: true, History: 0xab},
+		"empty":      {URLs: urls},
+		"history=0":  {URLs: urls, HasData: true},
+		"history=ab": {URLs: urls, HasData: true, History: 0xab},
 	} {
 		text := word + "\nhttp://a:1\nhttp://a:2"
 		if got := string(wish.Encode()); got != text {
@@ -23,7 +20,7 @@ func TestWish_RoundTrip(t *testing.T) {
 			t.Errorf("%q is decoded as %+v, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "first", "history=\nhttp://a:1", "other\nhttp://a:1"} {
+	for _, text := range []string{"", "first", "history=\nhttp://a:1", "first\nhttp://a:1"} {
 		if _, err := DecodeReplacementRequest([]byte(text)); err == nil {
 			t.Errorf("%q is accepted", text)
 		}

@@ -252,9 +252,7 @@ func (s *Start) Open(ident Identity, c core.Config, ports node.Ports) (*node.Mem
 	if r, _ := s.readRepair(); r != nil { // Finish reports an unreadable file
 		c.ClaimVote = r.wasVoter && r.old != ident.Self
 	}
-	if err := s.chooseFileNames(&c, &ports); err != nil {
-		return nil, err
-	}
+	ports.UpgradeDir = s.upgradeDir
 	if err := s.forceNewCluster(&c, ports); err != nil {
 		return nil, s.WithAdvice(err)
 	}
@@ -276,6 +274,24 @@ func (s *Start) Open(ident Identity, c core.Config, ports node.Ports) (*node.Mem
 		return nil, errors.Join(err, m.CloseFiles())
 	}
 	return m, nil
+}
+
+// upgradeDir implements node.Ports.UpgradeDir.
+func (s *Start) upgradeDir() error {
+	// Another member's IDENTITY must not get into member/, where it would be trusted.
+	if s.identityFileMissing && s.Dir.HasLegacyLayout() {
+		if err := WriteIdentity(s.FileSystem, s.Dir.Notes(), s.openedAs); err != nil {
+			return err
+		}
+	}
+	if err := s.Dir.Upgrade(); err != nil {
+		return err
+	}
+	if err := s.Dir.MoveGuard(); err != nil { // not every file system can swap two names
+		s.Logger.Log(port.Warn, "failed to create member/snap/db, which only k0s needs; etcd "+
+			"still cannot start here; will retry at the next start", "error", err)
+	}
+	return nil
 }
 
 // hasRunBefore reports whether a member has run in this data directory. detcd 0.1.0 did not record

@@ -34,8 +34,6 @@ type Config struct {
 	// HasRun is set if the member is known to have run before, whatever its disks contain. It then
 	// refuses to start with an empty WAL.
 	HasRun bool
-	// NewFileNames is set if the data directory was already upgraded to the current file names.
-	NewFileNames bool
 	// Name and ClientURLs are the attributes that the member publishes. See Ports.Joined.
 	Name       string
 	ClientURLs []string
@@ -123,8 +121,6 @@ type Config struct {
 	// KnownFormat is the newest format version that this member reads (default: the newest of this
 	// build). Tests use it to simulate older builds.
 	KnownFormat format.Version
-	// OmitHealthReports simulates a build without health reports, whatever formats it reads.
-	OmitHealthReports bool
 	// ChunkBytes is the chunk size of a snapshot transfer (default 256 KiB).
 	ChunkBytes int
 	// ExtraOpenFiles is how many value files may stay open in addition to the first 64.
@@ -252,3 +248,7 @@ func setDefault[T int | int64 | uint64 | time.Duration | format.Version](v *T, d
 		*v = d
 	}
 }
+
+// FloorFormat returns format.Floor. Only a simulated build from before that version has a lower
+// one, so that tests can write old data with it.
+func (c *Config) FloorFormat() format.Version { return min(format.Floor, c.KnownFormat) }

@@ -17,7 +17,6 @@
 //   - A member compares only timestamps of its own clock.
 //   - Each action needs evidence of a better member. Only a member without a leader cannot have
 //     any, and assumes one.
-//   - A build without reports ignores them, and is sent no pings.
 //
 // Concurrency: none. All methods run on the event loop.
 package health

@@ -109,7 +109,7 @@ func (h *Handover) measure() leadership {
 			id: id, report: p.report, match: h.env.MatchIndex(id),
 			healthyFor: l.now.Sub(p.healthySince),
 			voter:      slices.Contains(h.env.ConfState().GetVoters(), uint64(id)),
-			hasReport:  p.hasReport, fresh: m.isFresh(p), inTerm: p.heardAt >= m.termAt,
+			fresh:      m.isFresh(p), inTerm: p.heardAt >= m.termAt,
 		}
 		if f.voter {
 			l.received += min(f.match, l.commit) + uint64(h.log.Chunks(id))

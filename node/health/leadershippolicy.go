@@ -39,9 +39,9 @@ type follower struct {
 	healthyFor time.Duration
 	// responds is set if Raft could transfer leadership to it.
 	voter, responds bool
-	// hasReport is false for a build without reports. fresh is set if the member was heard within an
-	// election timeout, and inTerm if it was heard by this leader.
-	hasReport, fresh, inTerm bool
+	// fresh is set if the member was heard within an election timeout, and inTerm if it was heard
+	// by this leader.
+	fresh, inTerm bool
 }
 
 // leaderPenalty ranks what speaks against a member as leader.
@@ -146,8 +146,7 @@ func (t leadershipPolicy) next(l *leadership) (leadershipPolicy, move) {
 	troubled := own > avoids || stuck || lacksSpace
 	t.transferred = t.transferred && troubled
 	wantsOut := troubled || own == avoids && l.successor(l.isPreferred) != nil
-	// A voter without reports would get pings, and not understand them.
-	m := move{peerProbe: wantsOut && !l.any(func(f *follower) bool { return f.voter && !f.hasReport })}
+	m := move{peerProbe: wantsOut}
 	if !wantsOut || l.transferring {
 		return t, m
 	}
@@ -180,11 +179,11 @@ func (l *leadership) improves(f *follower) (reason string) {
 	switch {
 	case f.cause != Healthy && !relieves:
 	case l.self.cause == WALStalled:
-		// An entry that only the follower has on disk is proof even from a build without reports.
+		// An entry that only the follower has on disk proves that its disk works.
 		if f.match > l.self.match && 2*f.walLatency < l.self.walLatency {
 			return reasonStalled
 		}
-	case !f.hasReport || !f.inTerm || f.leaderPenalty() >= own || own != failing && !l.hasFastDisk(f):
+	case !f.inTerm || f.leaderPenalty() >= own || own != failing && !l.hasFastDisk(f):
 	case own == impaired && !l.self.flags.has(lowOnDisk):
 		if 2*f.slowRead < l.self.slowRead {
 			return reasonStalled
@@ -200,7 +199,7 @@ func (l *leadership) improves(f *follower) (reason string) {
 
 // isPreferred reports whether a follower is worth leaving a working leader for.
 func (l *leadership) isPreferred(f *follower) bool {
-	return f.hasReport && f.leaderPenalty() == noPenalty && f.slowRead == 0 &&
+	return f.fresh && f.leaderPenalty() == noPenalty && f.slowRead == 0 &&
 		f.healthyFor >= stableTimeouts*l.election
 }
 

@@ -228,7 +228,7 @@ func (m *Monitor) followLeader(r *report) {
 	}
 	m.addTarget(r.commit)
 	m.summary = *r
-	m.summary.flags &= quorumHealthy | quorumHasSpace | quorumNotExhausted
+	m.summary.flags &= quorumHasSpace | quorumNotExhausted
 	m.summaryAt = now
 	m.peerProbe.set(r.flags.has(probing), now)
 }

@@ -51,7 +51,7 @@ func (m *Monitor) sendPing(to port.MemberID, r report) {
 
 // ReceivePing handles a message of wire.KindPing.
 func (m *Monitor) ReceivePing(from port.MemberID, payload []byte) error {
-	r, err := decodeReport(payload[1:], false)
+	r, err := decodeReport(payload[1:])
 	switch {
 	case err != nil:
 	case r.flags.has(pong):

@@ -9,24 +9,18 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // peer is what a member knows of another one's current process.
 type peer struct {
-	// report is its last one. hasReport is false for a build without reports.
-	report    report
-	hasReport bool
-	// heardAt is when its last heartbeat or response arrived, of those that have a report if any do.
+	// report is its last one, and heardAt when that arrived.
+	report  report
 	heardAt port.Instant
 	// healthySince is when its reports last began to say so, without a gap.
 	healthySince port.Instant
 	// echoedAt is when the last complete round trip to it began, and rtt how long that took.
 	echoedAt port.Instant
 	rtt      time.Duration
-	// unreportedSince is when its first heartbeat or response since its last report arrived, or 0.
-	// unreportedAt is when the last such message did.
-	unreportedSince, unreportedAt port.Instant
 	// pong is its last response to a ping.
 	pong report
 	// due is set if the next heartbeat or response to it takes a report.
@@ -57,11 +51,6 @@ func (m *Monitor) members(yield func(port.MemberID, *peer) bool) {
 // Forget drops what is known of a removed peer.
 func (m *Monitor) Forget(id port.MemberID) { delete(m.peers, id) }
 
-// sendsReports is false where tests simulate an older build.
-func (m *Monitor) sendsReports() bool {
-	return m.env.Config().KnownFormat >= format.FileNames && !m.env.Config().OmitHealthReports
-}
-
 // ReportFor returns the report to add to an outgoing Raft message, or nil. It is valid until the
 // next call.
 func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
@@ -69,7 +58,7 @@ func (m *Monitor) ReportFor(msg *raftpb.Message) []byte {
 		return nil
 	}
 	p := m.peer(port.MemberID(msg.GetTo()))
-	if !p.due || !m.sendsReports() {
+	if !p.due {
 		return nil
 	}
 	p.due = false
@@ -110,14 +99,7 @@ func (m *Monitor) ownReport() report {
 
 // Observe takes a heartbeat or its response, after Raft has. encoded is its report, or nil.
 func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byte) error {
-	p := m.peer(from)
-	if !m.sendsReports() {
-		encoded = nil
-	}
-	now := m.env.Now()
-	if encoded != nil {
-		p.unreportedSince = 0
-	} else if !m.lacksReports(p, now) {
+	if encoded == nil {
 		return nil // it confirms a read
 	}
 	s := m.env.Raft().BasicStatus()
@@ -125,40 +107,23 @@ func (m *Monitor) Observe(from port.MemberID, msg *raftpb.Message, encoded []byt
 	if msg.GetTerm() != s.GetTerm() || fromLeader && s.Lead != uint64(from) {
 		return nil
 	}
-	// A build without reports shows no more than this.
-	r := report{echo: now, commit: msg.GetCommit(), delay: Forever}
-	if encoded != nil {
-		var err error
-		r, err = decodeReport(encoded, fromLeader)
-		if err != nil {
-			return err
-		}
+	r, err := decodeReport(encoded)
+	if err != nil {
+		return err
 	}
+	p, now := m.peer(from), m.env.Now()
 	if r.cause != Healthy || !m.isFresh(p) {
 		p.healthySince = now
 	}
 	p.report = r
-	p.hasReport = encoded != nil
 	p.heardAt = now
 	if fromLeader {
-		p.due = p.hasReport
+		p.due = true
 		m.followLeader(&r)
 	} else {
 		p.noteEcho(r.echo, now)
 	}
 	return nil
-}
-
-// lacksReports takes a message without a report, and reports whether the peer runs a build without
-// them. One message proves nothing, as only one per tick has a report.
-func (m *Monitor) lacksReports(p *peer, now port.Instant) bool {
-	limit := m.env.ElectionTimeout() / 2
-	paused := p.hasReport && now.Sub(p.unreportedAt) > limit // it may have had no tick meanwhile
-	if p.unreportedSince == 0 || paused {
-		p.unreportedSince = now
-	}
-	p.unreportedAt = now
-	return now.Sub(p.unreportedSince) > limit
 }
 
 // isFresh reports whether a peer was heard within an election timeout.
@@ -195,7 +160,7 @@ func (m *Monitor) PeerCauses() map[port.MemberID]Cause {
 		switch {
 		case id == m.env.ID():
 			known[id] = m.verdict.Cause
-		case p.hasReport && m.isFresh(p) && int(p.report.cause) < len(causes):
+		case m.isFresh(p) && int(p.report.cause) < len(causes):
 			known[id] = p.report.cause
 		case !m.env.IsLeader() && hearsLeader && m.IsFull(id):
 			known[id] = DiskFull
@@ -233,15 +198,14 @@ func (m *Monitor) quorumMax(own time.Duration, measure func(*peer) time.Duration
 	return all[len(all)/2]
 }
 
-// summarize derives a leader's summary from the voters' reports. A build without reports counts as
-// unhealthy, so that clients and alarms are handled as it expects.
+// summarize derives a leader's summary from the voters' reports.
 func (m *Monitor) summarize(now port.Instant) {
 	timeout := m.env.ElectionTimeout()
 	latest := func(p *peer) report {
 		switch {
 		case p.heardAt < m.termAt && now.Sub(m.termAt) < timeout:
 			return report{} // it has had no time to respond to this leader
-		case p.hasReport && m.isFresh(p):
+		case m.isFresh(p):
 			return p.report
 		}
 		return report{cause: NoQuorum, delay: Forever}

@@ -24,9 +24,6 @@ type report struct {
 	quorumRTT time.Duration
 	// walLatency is the longest recent WAL write, including the one in flight.
 	walLatency time.Duration
-
-	// The reports of version 0.2.0 lack the rest.
-
 	// delay is a follower's vitals.delay, or the largest one in a leader's best quorum.
 	delay time.Duration
 	// interval is a leader's heartbeat interval.
@@ -44,8 +41,7 @@ type flags uint64
 const (
 	lowOnDisk flags = 1 << iota
 	avoidsLeadership
-	// quorumHealthy means that a quorum of voters is Healthy. Only version 0.2.0 acts on it.
-	quorumHealthy
+	_ // up to version 0.4.0: a quorum of voters is Healthy
 	// quorumHasSpace means that a quorum of working voters is not lowOnDisk.
 	quorumHasSpace
 	// probing asks the followers to measure their round trip to a quorum.
@@ -77,8 +73,8 @@ func (f flags) when(condition bool) flags {
 	return 0
 }
 
-// Every report has minFields numbers, and those of this build have allFields before report.full.
-const minFields, allFields = 8, 13
+// allFields is how many numbers precede the members in report.full.
+const allFields = 13
 
 // appendTo omits what would exceed wire.MaxReportBytes: all after full, and then full members.
 // So many are full only for a moment, as no quorum goes on without them.
@@ -109,8 +105,8 @@ func (r *report) appendTo(b []byte) []byte {
 	return b
 }
 
-// decodeReport decodes a report. If it is from version 0.2.0, it derives the missing fields.
-func decodeReport(b []byte, fromLeader bool) (report, error) {
+// decodeReport decodes a report.
+func decodeReport(b []byte) (report, error) {
 	n := make([]uint64, 0, allFields+4)
 	for len(b) > 0 {
 		value, size := binary.Uvarint(b)
@@ -120,7 +116,7 @@ func decodeReport(b []byte, fromLeader bool) (report, error) {
 		n = append(n, value)
 		b = b[size:]
 	}
-	if len(n) < minFields || len(n) >= allFields && uint64(len(n)-allFields) < n[allFields-1] {
+	if len(n) < allFields || uint64(len(n)-allFields) < n[allFields-1] {
 		return report{}, wire.ErrShortMessage
 	}
 	r := report{
@@ -132,14 +128,6 @@ func decodeReport(b []byte, fromLeader bool) (report, error) {
 		silence:    time.Duration(n[5]),
 		quorumRTT:  time.Duration(n[6]),
 		walLatency: time.Duration(n[7]),
-	}
-	if len(n) < allFields {
-		r.flags |= quorumNotExhausted.when(r.flags.has(quorumHasSpace))
-		r.delay = Forever
-		if fromLeader && r.flags.has(quorumHealthy) || !fromLeader && r.cause == Healthy {
-			r.delay = 0
-		}
-		return r, nil
 	}
 	r.delay = time.Duration(n[9])
 	r.interval = time.Duration(n[10])

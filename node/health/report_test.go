@@ -18,31 +18,22 @@ func TestReport_DecodesAcrossBuilds(t *testing.T) {
 	encoded := current.appendTo(nil)
 	slow := current
 	slow.slowRead = 11
-	const working = quorumHealthy | quorumHasSpace
 	for name, test := range map[string]struct {
-		encoded    []byte
-		fromLeader bool
-		want       report
+		encoded []byte
+		want    report
 	}{
-		"this build":                {slow.appendTo(nil), true, slow},
-		"0.4.0":                     {encoded, true, current},
-		"a later build":             {append(slow.appendTo(nil), 5), true, slow},
-		"0.3.0":                     {encoded[:len(encoded)-3], true, previous},
-		"0.2.0, a healthy follower": {[]byte{7, 0, 0, 0, 0, 0, 0, 0}, false, report{stamp: 7}},
-		"0.2.0, a stalled follower": {[]byte{7, 0, 2, 0, 0, 0, 0, 0}, false,
-			report{stamp: 7, cause: WALStalled, delay: Forever}},
-		"0.2.0, a leader with a healthy quorum": {[]byte{7, 0, 2, byte(working), 0, 0, 0, 0}, true,
-			report{stamp: 7, cause: WALStalled, flags: working | quorumNotExhausted}},
-		"0.2.0, a surveying leader without one": {[]byte{7, 0, 0, byte(probing), 0, 0, 0, 0, 6},
-			true, report{stamp: 7, flags: probing, delay: Forever}},
+		"this build":    {slow.appendTo(nil), slow},
+		"0.4.0":         {encoded, current},
+		"a later build": {append(slow.appendTo(nil), 5), slow},
+		"0.3.0":         {encoded[:len(encoded)-3], previous},
 	} {
-		got, err := decodeReport(test.encoded, test.fromLeader)
+		got, err := decodeReport(test.encoded)
 		if err != nil || !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, test.want)
 		}
 	}
-	for _, short := range [][]byte{encoded[:minFields-1], encoded[:len(encoded)-4], {0x80}} {
-		if _, err := decodeReport(short, true); err == nil {
+	for _, short := range [][]byte{encoded[:8], encoded[:len(encoded)-4], {0x80}} {
+		if _, err := decodeReport(short); err == nil {
 			t.Errorf("the truncated report %v is accepted", short)
 		}
 	}
@@ -57,7 +48,7 @@ func TestReport_FitsIntoAHeartbeat(t *testing.T) {
 	}
 	for n := range 10 {
 		encoded := r.appendTo(nil)
-		got, err := decodeReport(encoded, true)
+		got, err := decodeReport(encoded)
 		if len(encoded) > wire.MaxReportBytes || err != nil || len(got.full) < min(n, 4) {
 			t.Errorf("with %d full members, %d bytes give %+v, %v", n, len(encoded), got, err)
 		}

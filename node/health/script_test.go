@@ -148,7 +148,7 @@ func (s *script) members() (all []follower) {
 	for line := range strings.Lines(s.d.Input) {
 		f := follower{
 			id: port.MemberID(len(all) + 1), match: 10, healthyFor: time.Hour,
-			voter: true, responds: true, hasReport: true, fresh: true, inTerm: true,
+			voter: true, responds: true, fresh: true, inTerm: true,
 		}
 		for _, word := range strings.Fields(line)[1:] {
 			name, value, _ := strings.Cut(word, "=")
@@ -172,8 +172,6 @@ func (s *script) members() (all []follower) {
 				f.match, _ = strconv.ParseUint(value, 10, 64)
 			case name == "silent":
 				f.responds, f.fresh = false, false
-			case name == "no-reports":
-				f.hasReport = false
 			default:
 				s.d.Fatalf(s.t, "unknown word %q", word)
 			}

@@ -50,8 +50,7 @@ func (q *quorumSpace) flags(
 		}
 		return now.Sub(*seenAt) < spaceTimeouts*election && hasQuorum(hasSpace)
 	}
-	return quorumHealthy.when(hasQuorum(func(r *report) bool { return r.cause == Healthy })) |
-		quorumHasSpace.when(worksWithout(lowOnDisk, &q.enoughAt)) |
+	return quorumHasSpace.when(worksWithout(lowOnDisk, &q.enoughAt)) |
 		quorumNotExhausted.when(worksWithout(outOfSpace, &q.goesOnAt))
 }
 

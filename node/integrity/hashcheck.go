@@ -10,7 +10,6 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // ErrDiffers halts a member whose state differs from the majority's at the same entry. The cause is
@@ -40,9 +39,6 @@ const (
 //
 // With Config.CompareHistory the leader also compares the CompactionHashes. These scan the whole
 // store, so they also detect differences in old versions, and data that was corrupted in memory.
-//
-// Nothing is compared before format.Comparison: older members may not know the messages, and an
-// alarm would stop all of them.
 type HashCheck struct {
 	core.NopTask
 	env         *core.Env
@@ -130,8 +126,7 @@ func (c *HashCheck) Tick(now port.Instant) {
 	if c.nextStateAt == 0 {
 		c.nextStateAt = now.Add(c.env.Config().CompareInterval)
 	}
-	if !c.env.IsLeader() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() ||
-		c.env.Machine().Format() < format.Comparison {
+	if !c.env.IsLeader() || c.env.Stopping() || c.env.Err() != nil || !c.env.AppliedOwnTerm() {
 		return
 	}
 	c.clearStaleAlarms()

@@ -66,7 +66,7 @@ func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
 		return err
 	}
 	verdict := a.respond(from, probe)
-	compatible := probe.Disk != 0 && (probe.Base == 0 || probe.Base == a.base())
+	compatible := probe.Base == 0 || probe.Base == a.base()
 	if verdict == identity.Vacant && compatible {
 		admit := logentry.MemberInfo{ID: uint64(from), Disk: uint64(probe.Disk)}
 		respond := func() { a.respond(from, probe) }
@@ -98,13 +98,11 @@ func (a *Admission) respond(to port.MemberID, probe Probe) identity.Verdict {
 	if verdict == identity.Unrecorded {
 		a.admitUnrecorded(to, &resp)
 	}
-	if !isLegacyBuild(a.env) {
-		resp.Lineage = &Lineage{
-			Initialized: true,
-			Verdict:     verdict,
-			Base:        a.base(),
-			Genesis:     a.history.genesis,
-		}
+	resp.Lineage = Lineage{
+		Initialized: true,
+		Verdict:     verdict,
+		Base:        a.base(),
+		Genesis:     a.history.genesis,
 	}
 	a.ports.Network.Send(to, port.Urgent, resp.Encode())
 	return verdict

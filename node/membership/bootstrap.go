@@ -62,11 +62,11 @@ type timedProbeResp struct {
 }
 
 // BaseOf reports whether a recovered log is uninitialized, and which data it has.
-func BaseOf(r *wal.Recovered, known format.Version) (base identity.Base, uninitialized bool) {
+func BaseOf(r *wal.Recovered) (base identity.Base, uninitialized bool) {
 	term := r.HardState.GetTerm()
 	restored := r.Snapshot != nil && r.Snapshot.Term == core.RestoredEntryTerm &&
 		len(r.Entries) == 0 && term != 0 && term == core.EraStart(term) && r.HardState.GetVote() == 0
-	if restored && known >= format.Admission {
+	if restored {
 		return identity.Base(term), true
 	}
 	return 0, r.Empty
@@ -128,9 +128,8 @@ func (b *Bootstrap) peers() []port.MemberID {
 	})
 }
 
-// hasDiskID reports whether the member may talk to its peers. A build before data format 13 needs
-// no id.
-func (b *Bootstrap) hasDiskID() bool { return b.record.Disk != 0 || isLegacyBuild(b.env) }
+// hasDiskID reports whether the member may talk to its peers.
+func (b *Bootstrap) hasDiskID() bool { return b.record.Disk != 0 }
 
 // isSoleInitialMember reports whether the member is the only initial one, and has no data.
 func (b *Bootstrap) isSoleInitialMember() bool {
@@ -155,7 +154,6 @@ func (b *Bootstrap) EndTurn() {
 
 func (b *Bootstrap) advance() {
 	switch {
-	case isLegacyBuild(b.env):
 	case b.isSoleInitialMember() && b.elapsed() < b.env.Config().BootstrapDelay:
 		return // see Handshake
 	case len(b.initial()) == 1: // no peer to probe
@@ -169,10 +167,6 @@ func (b *Bootstrap) advance() {
 	if !b.probed {
 		b.probed = true
 		b.probeAll()
-	}
-	if isLegacyBuild(b.env) {
-		b.advanceLegacy()
-		return
 	}
 	b.decide()
 }
@@ -237,7 +231,9 @@ func (b *Bootstrap) decide() {
 	case identity.Refuse:
 		b.halt(d.By)
 	case identity.UseLegacy:
-		b.advanceLegacy()
+		if b.base != 0 { // it starts at once, in its era; an empty member waits for its admission
+			b.initLog(identity.Genesis{}, b.hardState(0), nil, 0)
+		}
 	}
 }
 
@@ -308,20 +304,14 @@ func (b *Bootstrap) initLog(
 ) {
 	b.writing = true
 	final := identity.Record{Disk: b.record.Disk, Genesis: g, Final: true}
-	write := func() {
+	b.log.SaveLineage(final, func() {
+		if b.log.Closing() {
+			return
+		}
 		b.log.Bootstrap(hs, entries, incarnation, func() {
 			b.history.Set(final)
 			b.initialized(max(incarnation, b.env.Incarnation()), entries)
 		})
-	}
-	if isLegacyBuild(b.env) {
-		write()
-		return
-	}
-	b.log.SaveLineage(final, func() {
-		if !b.log.Closing() {
-			write()
-		}
 	})
 }
 
@@ -342,7 +332,7 @@ func (b *Bootstrap) Tick() {
 // waitReason describes why the member is waiting, for the warning.
 func (b *Bootstrap) waitReason() string {
 	for _, id := range b.initial() {
-		if l := b.responses[id].Lineage; l != nil && !l.Initialized && l.Base != b.base {
+		if resp, ok := b.responses[id]; ok && !resp.Lineage.Initialized && resp.Lineage.Base != b.base {
 			return fmt.Sprintf("for a quorum of members that were restored from the same backup, "+
 				"as the data of member %x differs from this member's; see "+
 				"docs/backup-restore.md#if-not-all-members-were-restored", uint64(id))
@@ -414,11 +404,7 @@ func (b *Bootstrap) probeAll() {
 }
 
 func (b *Bootstrap) probe(id port.MemberID) {
-	p := Probe{RunID: b.env.Config().RunID}
-	if !isLegacyBuild(b.env) {
-		p.Disk = b.record.Disk
-		p.Base = b.base
-	}
+	p := Probe{RunID: b.env.Config().RunID, Disk: b.record.Disk, Base: b.base}
 	b.ports.Network.Send(id, port.Urgent, p.Encode())
 }
 
@@ -429,15 +415,13 @@ func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
 		return err
 	}
 	b.HeardFrom(from)
-	b.recordLegacyProbe(from, probe)
 	resp := ProbeResp{
 		RunID: probe.RunID,
 		Term:  b.env.Term(),
-		// This keeps an older build from bootstrapping with a member that may begin a history.
+		// This keeps 0.4.0 from bootstrapping by the old rules beside a member that may begin a
+		// history.
 		Bootstrapped: b.base != 0 || b.pledged || !b.record.Genesis.IsZero(),
-	}
-	if !isLegacyBuild(b.env) {
-		resp.Lineage = &Lineage{Disk: b.record.Disk, Base: b.base, Genesis: b.record.Genesis}
+		Lineage:      Lineage{Disk: b.record.Disk, Base: b.base, Genesis: b.record.Genesis},
 	}
 	b.ports.Network.Send(from, port.Urgent, resp.Encode())
 	return nil
@@ -455,9 +439,6 @@ func (b *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
 	if resp.RunID != b.env.Config().RunID || b.writing {
 		markStaleProbeResp.Hit()
 		return nil // late, or meant for an earlier run
-	}
-	if isLegacyBuild(b.env) {
-		resp.Lineage = nil
 	}
 	b.responses[from] = timedProbeResp{resp, b.env.Now()}
 	answer := resp.answer(from)

@@ -11,7 +11,6 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/window"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -28,11 +27,8 @@ type Change struct {
 	Cancellation core.Cancellation
 }
 
-// Changes queues the membership changes that are requested at this member. A change waits here for
-// two conditions:
-//
-//   - The cluster's format version supports it. A new cluster reaches that before it serves.
-//   - For a promotion, the leader confirms that the learner has caught up. Only the leader knows.
+// Changes queues the membership changes that are requested at this member. A promotion waits here
+// until the leader confirms that the learner has caught up. Only the leader knows.
 //
 // The change then becomes an ordinary proposal: it takes effect at most once, even across leader
 // changes, and its response is the result of applying it. A change that is rejected here was never
@@ -43,8 +39,6 @@ type Changes struct {
 	window *window.Window[pendingChange, core.Applied, struct{}]
 	// propose is core.Proposer.ProposeChange.
 	propose func(*logentry.MemberChange, core.Cancellation, func(core.Applied, error))
-	// expectRemoval keeps a member from holding up the format upgrade that its removal waits for.
-	expectRemoval func(port.MemberID)
 	// hasStarted is Admission.HasStarted.
 	hasStarted func(id port.MemberID) bool
 	// isFull reports that a member takes no entries for lack of disk space.
@@ -65,15 +59,14 @@ type changeBatch = window.Batch[pendingChange, core.Applied, struct{}]
 // NewChanges returns the queue of the membership changes that clients request here.
 func NewChanges(
 	env *core.Env, ports *Ports, p core.Proposer, admission *Admission,
-	expectRemoval func(port.MemberID), isFull func(port.MemberID) bool,
+	isFull func(port.MemberID) bool,
 ) *Changes {
 	ch := &Changes{
-		env:           env,
-		ports:         ports,
-		propose:       p.ProposeChange,
-		expectRemoval: expectRemoval,
-		hasStarted:    admission.HasStarted,
-		isFull:        isFull,
+		env:        env,
+		ports:      ports,
+		propose:    p.ProposeChange,
+		hasStarted: admission.HasStarted,
+		isFull:     isFull,
 	}
 	ch.window = window.New(window.Options{
 		MaxInFlight: core.MaxPendingChanges,
@@ -140,18 +133,10 @@ func (ch *Changes) CanJoin(*changeBatch, *window.Request[pendingChange, core.App
 	return false
 }
 
-var markChangeEarly = mark.New("a membership change waits for the cluster's format version")
-
 // Send implements window.Sender. It proposes a change that is ready, or sends a learner check.
 func (ch *Changes) Send(b *changeBatch) bool {
 	c := b.Requests()[0].Payload
 	switch {
-	case ch.env.Machine().Format() < format.ProposalHeaders:
-		markChangeEarly.Hit()
-		if c.Kind == logentry.Remove {
-			ch.announceRemoval(c.Member.ID)
-		}
-		return false
 	case c.Kind != logentry.Promote:
 		ch.proposeBatch(b)
 		return true
@@ -185,10 +170,6 @@ func (ch *Changes) ReceiveLearnerCheck(from port.MemberID, payload []byte) error
 	check, err := decodeLearnerCheck(payload)
 	if err != nil {
 		return err
-	}
-	if check.incarnation == 0 { // see announceRemoval
-		ch.expectRemoval(port.MemberID(check.member))
-		return nil
 	}
 	if ready, known := ch.learnerReady(check.member); known && !ch.env.Stopping() {
 		resp := learnerCheckResp{incarnation: check.incarnation, number: check.number, ready: ready}
@@ -230,16 +211,6 @@ func (ch *Changes) newID(urls []string) uint64 {
 		if id := binary.BigEndian.Uint64(h.Sum(nil)); id != 0 {
 			return id
 		}
-	}
-}
-
-// announceRemoval notifies the leader that a removal waits for the format version, so the upgrade
-// does not wait for the member to be removed. It is repeated at each tick. The message is a
-// learnerCheck with incarnation 0, which no run has: an older leader's response is ignored.
-func (ch *Changes) announceRemoval(member uint64) {
-	ch.expectRemoval(port.MemberID(member))
-	if ch.env.Leader() != 0 && !ch.env.IsLeader() {
-		ch.ports.Network.Send(ch.env.Leader(), port.Normal, learnerCheck{member: member}.encode())
 	}
 }
 

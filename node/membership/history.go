@@ -62,9 +62,7 @@ func (h *History) Set(r identity.Record) {
 	h.disk = r.Disk
 	h.genesis = g
 	h.id = g.History()
-	if !isLegacyBuild(h.env) {
-		h.origin = g.Origin()
-	}
+	h.origin = g.Origin()
 }
 
 // Origin returns the value of port.Formats.Origin.
@@ -72,9 +70,7 @@ func (h *History) Origin() uint32 { return uint32(h.origin) }
 
 // Handshake records a peer's origin.
 func (h *History) Handshake(from port.MemberID, f port.Formats) {
-	if !isLegacyBuild(h.env) {
-		h.peerOrigins[from] = identity.Origin(f.Origin)
-	}
+	h.peerOrigins[from] = identity.Origin(f.Origin)
 }
 
 var markForeignDismissal = mark.Rare("a member ignores its removal from another history")
@@ -183,7 +179,7 @@ func (h *History) recordForeign(from port.MemberID) {
 	h.foreign[from] = foreignPeer{messages: n, lastHeard: h.env.Now()}
 	switch {
 	case n < foreignMessagesMin || !core.IsPowerOfTwo(n): // log with exponential backoff
-	case h.id == 0 && h.log.LastTerm() == core.FirstTerm && !isLegacyBuild(h.env):
+	case h.id == 0 && h.log.LastTerm() == core.FirstTerm:
 		// A bootstrap by the rules before data format 13 binds no peer.
 		h.env.Log(port.Error, "this member has no data, and its peers have bootstrapped the "+
 			"cluster without it. Set its data directory aside, and replace it; see "+

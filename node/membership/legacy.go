@@ -14,32 +14,19 @@ import (
 	"github.com/detcd/detcd/node/identity"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// This file has the rules before data format 13. They apply while a cluster's format is older, and
-// when an initial member runs an older build. They know no disk ids, so they rely on the peers'
-// records and on timeouts:
+// This file has the rules for a cluster that began before data format 13. It has no history id, and
+// a member that was added before that format has no disk id, whatever the format is now. So the
+// rules rely on the peers' records:
 //
 //   - An empty member exits if a peer knows that it has participated.
-//   - It bootstraps if so many peers have seen no election that there cannot have been a leader.
 //   - Otherwise the leader admits it by an entry of its own term. That entry is committed without
 //     the member, so every later leader has all that an earlier disk of it may have acknowledged.
 //     The member starts in that term as if it had voted, so it cannot vote twice.
 //   - A restored cluster is kept apart by its range of terms, its era.
-//   - A repaired member is added as a learner, and requests its own promotion.
-
-func isLegacyBuild(env *core.Env) bool { return env.Config().KnownFormat < format.Admission }
-
-// recordLegacyProbe keeps this member from pledging after it has responded to an older build, which
-// may bootstrap on that response. The placeholder counts for no quorum, and a response replaces it.
-func (b *Bootstrap) recordLegacyProbe(from port.MemberID, probe Probe) {
-	resp, responded := b.responses[from]
-	if probe.Disk == 0 && !isLegacyBuild(b.env) && (!responded || resp.Lineage != nil) {
-		b.responses[from] = timedProbeResp{ProbeResp: ProbeResp{Bootstrapped: true}}
-	}
-}
+//   - A member whose repair began before that format is a learner, and requests its own promotion.
 
 // receiveLegacy handles the response of a peer to which the old rules apply.
 func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
@@ -56,53 +43,11 @@ func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
 	}
 }
 
-var markPossibleLeader = mark.Rare(
-	"an uninitialized member does not bootstrap, as a leader may have been elected")
-
-// advanceLegacy bootstraps the cluster if the responses show that it cannot have had a leader.
-func (b *Bootstrap) advanceLegacy() {
-	if b.base != 0 {
-		b.initLog(identity.Genesis{}, b.hardState(0), nil, 0)
-		return
-	}
-	size := len(b.initial())
-	if b.clusterExists || size == 0 {
-		return
-	}
-	majority := size/2 + 1
-	// Both counts include this member.
-	responded := 1
-	noElection := 1
-	term := uint64(core.FirstTerm)
-	for _, id := range b.initial() {
-		resp, ok := b.responses[id]
-		term = max(term, resp.Term)
-		// A peer that has gone silent may have regained its data since it responded.
-		if !ok || resp.Bootstrapped || b.env.Now().Sub(resp.receivedAt) >= b.env.ElectionTimeout() {
-			continue
-		}
-		responded++
-		if resp.Term <= core.FirstTerm {
-			noElection++
-		}
-	}
-	// The members that have seen an election, plus the silent ones, must not form a quorum.
-	allowed := responded >= majority && noElection > size-majority
-	markPossibleLeader.HitIf(responded >= majority && !allowed)
-	waited := b.waitedForRest(allowed)
-	if allowed && (waited || responded == size) {
-		markPartialBootstrap.HitIf(responded < size)
-		b.env.Log(port.Info, "no peer knows of an existing cluster: bootstrapping a new one",
-			"answers", responded, "members", size)
-		b.initLegacyLog(term, 0)
-	}
-}
-
 var markVoteForgotten = mark.Rare(
 	"a member starts its log in a term in which it may have voted on a lost disk")
 
 // initLegacyLog initializes a log without a history id, in a term in which this member cannot vote.
-// admittedAt is the index of the admission entry, or 0 if this member bootstraps the cluster.
+// admittedAt is the index of the admission entry.
 func (b *Bootstrap) initLegacyLog(term, admittedAt uint64) {
 	entries := initialEntries(b.env.Config().Bootstrap)
 	setPositions(entries, 1, core.FirstTerm)

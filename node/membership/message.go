@@ -13,24 +13,21 @@ import (
 
 // Probe is the message with which an uninitialized member queries a peer about the cluster.
 //
-//	wire.KindProbe (1) | life (8) | from data format 13: disk (8) | base (8)
+//	wire.KindProbe (1) | life (8) | disk (8) | base (8)
 type Probe struct {
 	// RunID is the sender's Config.RunID, which identifies its run.
 	RunID uint64
-	// Disk and Base describe the sender's disk. Disk is 0 from a build before data format 13.
+	// Disk and Base describe the sender's disk.
 	Disk identity.DiskID
 	Base identity.Base
 }
 
-const probeBytes = 1 + 8
+const probeBytes = 1 + 3*8
 
 // Encode returns the probe as a peer message.
 func (p Probe) Encode() []byte {
 	b := append(make([]byte, 0, probeBytes), wire.KindProbe)
 	b = binary.LittleEndian.AppendUint64(b, p.RunID)
-	if p.Disk == 0 {
-		return b
-	}
 	b = binary.LittleEndian.AppendUint64(b, uint64(p.Disk))
 	return binary.LittleEndian.AppendUint64(b, uint64(p.Base))
 }
@@ -39,12 +36,11 @@ func decodeProbe(b []byte) (Probe, error) {
 	if len(b) < probeBytes {
 		return Probe{}, wire.ErrShortMessage
 	}
-	p := Probe{RunID: binary.LittleEndian.Uint64(b[1:])}
-	if rest := b[probeBytes:]; len(rest) >= 2*8 {
-		p.Disk = identity.DiskID(binary.LittleEndian.Uint64(rest))
-		p.Base = identity.Base(binary.LittleEndian.Uint64(rest[8:]))
-	}
-	return p, nil
+	return Probe{
+		RunID: binary.LittleEndian.Uint64(b[1:]),
+		Disk:  identity.DiskID(binary.LittleEndian.Uint64(b[9:])),
+		Base:  identity.Base(binary.LittleEndian.Uint64(b[17:])),
+	}, nil
 }
 
 // ProbeResp is the response to a Probe.
@@ -53,8 +49,8 @@ func decodeProbe(b []byte) (Probe, error) {
 type ProbeResp struct {
 	// RunID is that of the probe.
 	RunID uint64
-	// Lineage is nil from a build before data format 13. The fields below serve such builds' rules.
-	Lineage *Lineage
+	// Lineage decides, unless its verdict is identity.Unrecorded. The fields below serve that case.
+	Lineage Lineage
 	// Known is set if the prober is known to have participated in this cluster. It is flag 1.
 	Known bool
 	// Bootstrapped is set if the responder has entries beyond the bootstrap entries. It is flag 2.
@@ -83,9 +79,6 @@ const (
 
 func (r ProbeResp) answer(from port.MemberID) identity.ProbeResult {
 	l := r.Lineage
-	if l == nil {
-		return identity.ProbeResult{From: from, Legacy: true}
-	}
 	return identity.ProbeResult{
 		From:        from,
 		Disk:        l.Disk,
@@ -108,12 +101,12 @@ func (l *Lineage) append(b []byte) []byte {
 	return l.Genesis.Append(b)
 }
 
-func decodeLineage(b []byte) (*Lineage, error) {
+func decodeLineage(b []byte) (Lineage, error) {
 	if len(b) < lineageBytes {
-		return nil, wire.ErrShortMessage
+		return Lineage{}, wire.ErrShortMessage
 	}
 	genesis, err := identity.DecodeGenesis(b[lineageBytes:])
-	return &Lineage{
+	return Lineage{
 		Initialized: b[0] != 0,
 		Verdict:     identity.Verdict(b[1]),
 		Disk:        identity.DiskID(binary.LittleEndian.Uint64(b[2:])),
@@ -135,10 +128,7 @@ func (r ProbeResp) Encode() []byte {
 	}
 	b = binary.LittleEndian.AppendUint64(append(b, flags), r.Term)
 	b = binary.LittleEndian.AppendUint64(b, r.AdmittedAt)
-	if r.Lineage != nil {
-		b = r.Lineage.append(b)
-	}
-	return b
+	return r.Lineage.append(b)
 }
 
 // DecodeProbeResp is the inverse of ProbeResp.Encode. It does not check the message kind.
@@ -154,9 +144,7 @@ func DecodeProbeResp(b []byte) (ProbeResp, error) {
 		AdmittedAt:   binary.LittleEndian.Uint64(b[18:]),
 	}
 	var err error
-	if len(b) > probeRespBytes {
-		r.Lineage, err = decodeLineage(b[probeRespBytes:])
-	}
+	r.Lineage, err = decodeLineage(b[probeRespBytes:])
 	return r, err
 }
 
@@ -168,7 +156,7 @@ func DescribeProbeResp(payload []byte) (string, error) {
 
 func (r *ProbeResp) text() string {
 	switch l := r.Lineage; {
-	case l == nil || l.Verdict == identity.Unrecorded:
+	case l.Verdict == identity.Unrecorded:
 	case l.Initialized:
 		return fmt.Sprintf("probe response: cluster history %x, member id is %v",
 			uint64(l.Genesis.History()), l.Verdict)

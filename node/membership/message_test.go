@@ -18,7 +18,7 @@ func TestProbeMessages_RoundTrip(t *testing.T) {
 		{RunID: 1, Known: true, Term: 2},
 		{RunID: 1 << 60, Bootstrapped: true, Term: 1 << 50, AdmittedAt: 1 << 40},
 	} {
-		if got, err := DecodeProbeResp(a.Encode()); err != nil || got != a {
+		if got, err := DecodeProbeResp(a.Encode()); err != nil || !reflect.DeepEqual(got, a) {
 			t.Errorf("%+v becomes %+v, %v", a, got, err)
 		}
 		if _, err := DecodeProbeResp(a.Encode()[:probeRespBytes-1]); err == nil {
@@ -32,7 +32,7 @@ func TestProbeMessages_CarryTheLineage(t *testing.T) {
 	if got, err := decodeProbe(probe.Encode()); err != nil || got != probe {
 		t.Errorf("%+v becomes %+v, %v", probe, got, err)
 	}
-	resp := ProbeResp{RunID: 1, Lineage: &Lineage{
+	resp := ProbeResp{RunID: 1, Lineage: Lineage{
 		Initialized: true,
 		Verdict:     identity.Taken,
 		Disk:        4,
@@ -58,7 +58,7 @@ func FuzzProbeMessages(f *testing.F) {
 			t.Errorf("% x is read as %+v", b, q)
 		}
 		a, err := DecodeProbeResp(b)
-		if err == nil && len(b) == probeRespBytes && b[0] == wire.KindProbeResp && b[9] < 4 &&
+		if err == nil && b[0] == wire.KindProbeResp && b[9] < 4 && b[probeRespBytes] < 2 &&
 			string(a.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, a)
 		}

@@ -141,12 +141,15 @@ func ForceNewCluster(config core.Config, ports node.Ports) (remains DataSummary,
 		err := beginHistory(&config, ports, r.machine.Format())
 		return remains, false, errors.Join(err, r.pendingWAL.Close())
 	}
-	if _, restored := membership.BaseOf(r.recovered, config.KnownFormat); restored {
-		// A restored state is in the oldest format, but no older build has to join its cluster. Do
-		// this first: once the WAL has grown, a retry cannot detect the restore.
+	if _, restored := membership.BaseOf(r.recovered); restored {
+		// A restored state is in the oldest format, but gets a history, as at a bootstrap. Do this
+		// first: once the WAL has grown, a retry cannot detect the restore.
 		if err := beginHistory(&config, ports, format.Admission); err != nil {
 			return remains, false, errors.Join(err, r.pendingWAL.Close())
 		}
+	}
+	if err := ports.PrepareDir(); err != nil {
+		return remains, false, errors.Join(err, r.pendingWAL.Close())
 	}
 	log, err := r.pendingWAL.Begin()
 	if err != nil {
@@ -164,7 +167,7 @@ func ForceNewCluster(config core.Config, ports node.Ports) (remains DataSummary,
 // beginHistory starts a new cluster history, because the other members may continue the old one.
 func beginHistory(config *core.Config, ports node.Ports, version format.Version) error {
 	if version < format.Admission {
-		return nil // members of an older build must be able to join
+		return nil // a history needs the disk ids of its members, which this state cannot record
 	}
 	// Removed members accept their removal only from a peer with the same origin (port.Formats), or
 	// an unknown one.

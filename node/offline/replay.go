@@ -14,7 +14,6 @@ import (
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -220,9 +219,7 @@ func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err erro
 	return dropped, err
 }
 
-// writeTo writes the state to the empty disks of a new member, copying its values to new files. If
-// the old member could not use value files, it writes none, so that an older build can read the
-// data.
+// writeTo writes the state to the empty disks of a new member, copying its values to new files.
 func (r *replay) writeTo(config core.Config, to node.Ports, term, incarnation uint64) (err error) {
 	files, err := storage.OpenValues(config, to.SnapshotDisk)
 	if err != nil {
@@ -230,15 +227,13 @@ func (r *replay) writeTo(config core.Config, to node.Ports, term, incarnation ui
 	}
 	view := r.machine.Publish()
 	content := config.Limits.SnapshotOf(view)
-	if view.Format() >= format.ValueFiles || len(r.files.List()) > 0 {
-		content.CopyValues = func(kv, base []byte) (store.Extent, bool, error) {
-			small := len(kv) < config.Limits.SmallFrom // small values compress poorly
-			pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, DeltaBase: base}}, small)
-			if err != nil {
-				return store.Extent{}, false, err
-			}
-			return pieces[0], isDelta[0], nil
+	content.CopyValues = func(kv, base []byte) (store.Extent, bool, error) {
+		small := len(kv) < config.Limits.SmallFrom // small values compress poorly
+		pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, DeltaBase: base}}, small)
+		if err != nil {
+			return store.Extent{}, false, err
 		}
+		return pieces[0], isDelta[0], nil
 	}
 	err = writeInitialState(config, to, view, content, files, term, incarnation)
 	return errors.Join(err, content.Close(), files.Close())

@@ -3,7 +3,6 @@ package peer
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -23,8 +22,6 @@ var (
 	markUpgradeOverwritten = mark.Staged(
 		"a format upgrade is overwritten by another leader's entries")
 	markUpgradeInSnapshot = mark.Rare("a member learns of a newer format version from a snapshot")
-	markLeavingIgnored    = mark.Staged(
-		"an inactive member whose removal is pending does not block the format upgrade")
 )
 
 // Formats is the task that upgrades the cluster's format version (see package format). It also
@@ -41,15 +38,15 @@ var (
 // and halts.
 //
 // A new or restored cluster has no older build to roll back to. Its leader upgrades the version
-// before any member serves, and does not wait for members that are down: see bootstrapping.
+// before any member serves, and does not wait for members that are down.
 //
 // There is no upgrade while the operator has enabled a downgrade, as an upgrade cannot be undone.
+//
+// All this applies from format.Floor on. Package request raises an older version.
 type Formats struct {
 	core.NopTask
 	env   *core.Env
 	ports *Ports
-	// leaving is a member whose removal waits for the format version, or 0.
-	leaving port.MemberID
 	// propose is core.Proposer.ProposeFormat.
 	propose func(to format.Version, done func(core.Applied, error))
 
@@ -68,8 +65,8 @@ type Formats struct {
 	replayed format.Version
 	// memberCount is the number of members at the last tick.
 	memberCount int
-	// delayUntil delays the next upgrade after a failed proposal, and after a removal. A removal
-	// may be part of a repair, which is about to add a member of the same build.
+	// delayUntil delays the next upgrade after a failed proposal, and after a removal: the operator
+	// may be about to add a member of the same build in its place.
 	delayUntil port.Instant
 	// announced is the argument of the last call of Network.SetFormats.
 	announced port.Formats
@@ -92,14 +89,6 @@ func (f *Formats) Recover(entries []*raftpb.Entry) {
 	f.Announce()
 	f.NoteEntries(entries)
 	f.replayed = f.newestInLog()
-}
-
-// ExpectRemoval keeps a member that is about to be removed from holding up an upgrade.
-func (f *Formats) ExpectRemoval(id port.MemberID) { f.leaving = id }
-
-// NewestOf returns the newest format version that a peer has announced.
-func (f *Formats) NewestOf(id port.MemberID) format.Version {
-	return f.handshakes[id].Reads.Known().Newest
 }
 
 // BeginTerm implements core.Task. It forgets an upgrade that was proposed in the previous term. If
@@ -126,6 +115,9 @@ func (f *Formats) Tick(now port.Instant) {
 func (f *Formats) MaybeUpgrade(now port.Instant) bool {
 	if !f.env.IsLeader() || f.env.Stopping() || f.env.Err() != nil || !f.env.AppliedOwnTerm() {
 		return false
+	}
+	if f.env.Machine().Format() < f.env.Config().FloorFormat() {
+		return true
 	}
 	if f.env.Machine().Downgrade().Enabled && f.env.Machine().ClusterVersion() != "" {
 		markDowngradeEnabled.Hit()
@@ -157,13 +149,6 @@ func (f *Formats) MaybeUpgrade(now port.Instant) bool {
 		f.Announce()
 	})
 	return true
-}
-
-// PeerSupports reports whether both this build and a peer's read a version, and so understand the
-// messages that came with it. A peer counts as current until its handshake shows otherwise.
-func (f *Formats) PeerSupports(peer port.MemberID, version format.Version) bool {
-	handshake, known := f.handshakes[peer]
-	return f.env.Config().KnownFormat >= version && (!known || handshake.Reads.Reads(version))
 }
 
 // NoteEntries records the format versions of entries that are appended to the log.
@@ -240,63 +225,23 @@ func (f *Formats) Handshake(from port.MemberID, formats port.Formats) {
 	}
 }
 
-// FormatObstacle returns an error that explains why the cluster's format version stays too old for
-// backups, or nil if it is about to be upgraded.
-func (f *Formats) FormatObstacle() error {
-	var reasons []string
-	for _, m := range f.env.Machine().Members() {
-		id := port.MemberID(m.ID)
-		handshake, known := f.handshakes[id]
-		switch {
-		case id == f.env.ID():
-		case known && handshake.Reads.Known().Newest < format.Backups:
-			reasons = append(reasons, fmt.Sprintf("upgrade member %x", m.ID))
-		case f.ports.Network.ConnectedFor(id) == 0 && !f.bootstrapping(m.ID):
-			reasons = append(reasons, fmt.Sprintf("start or remove member %x", m.ID))
-		}
-	}
-	if f.env.Machine().Downgrade().Enabled {
-		reasons = slices.Insert(reasons, 0, "run `detcdctl downgrade cancel`")
-	}
-	if len(reasons) == 0 {
-		return nil
-	}
-	return fmt.Errorf("they need format version %d, and the cluster is held at %d: %s",
-		format.Backups, f.env.Machine().Format(), strings.Join(reasons, ", and "))
-}
-
 // commonVersion returns the newest version that all members of the configuration read. It returns 0
 // if the upgrade must wait for a member that has not been active recently.
 func (f *Formats) commonVersion() format.Version {
 	to := f.env.Config().KnownFormat
+	serves := f.env.Machine().ClusterVersion() != "" // no member serves before that is set
 	f.env.Raft().WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == f.env.ID() {
 			return
 		}
 		handshake, known := f.handshakes[port.MemberID(id)]
-		blocks := !f.bootstrapping(id) || known && !handshake.Reads.Reads(format.ProposalHeaders)
-		if port.MemberID(id) == f.leaving && !pr.RecentActive && blocks {
-			// The member will not return. Upgrade only to the version that its removal needs.
-			to = min(to, format.ProposalHeaders)
-			markLeavingIgnored.Hit()
-			return
-		}
-		if (!known || !pr.RecentActive) && !f.bootstrapping(id) {
+		if (!known || !pr.RecentActive) && serves {
 			to = 0
 			return
 		}
 		if known {
-			to = min(to, handshake.Reads.Known().Newest)
+			to = min(to, handshake.Reads.Newest)
 		}
 	})
 	return to
-}
-
-// bootstrapping reports whether a member has never served in this cluster, so that the first
-// upgrade need not wait for it. No member serves before the cluster version is set. Builds before
-// data format 13 set it without an upgrade, and stay in the oldest format while a member has never
-// started.
-func (f *Formats) bootstrapping(member uint64) bool {
-	return f.env.Machine().ClusterVersion() == "" ||
-		f.env.Machine().Format() == format.Oldest && !f.env.Machine().HasProposed(member)
 }

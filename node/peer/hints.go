@@ -11,7 +11,6 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/node/wire"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 var (
@@ -32,11 +31,10 @@ var (
 // applied.
 type CommitHints struct {
 	core.NopTask
-	env     *core.Env
-	raft    *core.RawNode
-	log     *raftlog.Log
-	formats *Formats
-	ports   *Ports
+	env   *core.Env
+	raft  *core.RawNode
+	log   *raftlog.Log
+	ports *Ports
 	// leaderHeardAt is when the leader was last heard from. Raft never makes a learner forget a
 	// silent one.
 	leaderHeardAt port.Instant
@@ -44,9 +42,9 @@ type CommitHints struct {
 
 // NewCommitHints returns the task that spreads the commit index while there is no leader.
 func NewCommitHints(
-	env *core.Env, ports *Ports, raft *core.RawNode, log *raftlog.Log, formats *Formats,
+	env *core.Env, ports *Ports, raft *core.RawNode, log *raftlog.Log,
 ) *CommitHints {
-	return &CommitHints{env: env, ports: ports, raft: raft, log: log, formats: formats}
+	return &CommitHints{env: env, ports: ports, raft: raft, log: log}
 }
 
 // HeardFrom records that a Raft message has arrived from a peer.
@@ -62,25 +60,20 @@ func (h *CommitHints) BeginTerm(uint64) { h.leaderHeardAt = h.env.Now() }
 // Tick implements core.Task. It sends hints if there is no leader.
 //
 // A removed member always sends them. It never notices that the leader is gone, and it needs to
-// reach a peer that tells it to exit. Older builds expect hints only from removed members.
+// reach a peer that tells it to exit.
 func (h *CommitHints) Tick(now port.Instant) {
 	silent := !h.env.IsLeader() && now.Sub(h.leaderHeardAt) > 2*h.env.ElectionTimeout()
-	leaderless := (h.env.Leader() == 0 || silent) && h.env.Config().KnownFormat >= format.Departures
+	leaderless := h.env.Leader() == 0 || silent
 	removed := h.env.Machine().Removed(uint64(h.env.ID()))
 	index, term := h.env.Machine().Applied()
 	if h.env.Stopping() || h.env.Err() != nil || !leaderless && !removed || term <= core.FirstTerm {
 		return
 	}
+	hint := CommitHint{Index: index, Term: term, SenderTerm: h.raft.BasicStatus().GetTerm()}
 	for _, m := range h.env.Machine().Members() {
-		id := port.MemberID(m.ID)
-		if id == h.env.ID() || !removed && !h.formats.PeerSupports(id, format.Departures) {
-			continue
+		if id := port.MemberID(m.ID); id != h.env.ID() {
+			h.ports.Network.Send(id, port.Urgent, hint.Encode())
 		}
-		hint := CommitHint{Index: index, Term: term}
-		if h.formats.PeerSupports(id, format.FileNames) {
-			hint.SenderTerm = h.raft.BasicStatus().GetTerm()
-		}
-		h.ports.Network.Send(id, port.Urgent, hint.Encode())
 	}
 }
 
@@ -88,7 +81,7 @@ func (h *CommitHints) Tick(now port.Instant) {
 // That lasts only without pre-votes. It holds after another hint has made the member step down,
 // since every sender must learn the term.
 func campaignsInLaterTerm(s raft.BasicStatus, hint CommitHint) bool {
-	return s.GetVote() == s.ID && s.Lead == 0 && hint.SenderTerm != 0 &&
+	return s.GetVote() == s.ID && s.Lead == 0 &&
 		hint.SenderTerm < s.GetTerm() && core.EraOf(hint.SenderTerm) == core.EraOf(s.GetTerm())
 }
 
@@ -136,10 +129,7 @@ func (h *CommitHints) Receive(from port.MemberID, payload []byte) error {
 	return h.raft.ForgetLeader()
 }
 
-const (
-	legacyHintBytes = 1 + 2*8 // without SenderTerm
-	hintBytes       = legacyHintBytes + 8
-)
+const hintBytes = 1 + 3*8
 
 // CommitHint is the message that names a committed entry.
 type CommitHint struct {
@@ -147,32 +137,26 @@ type CommitHint struct {
 	Index, Term uint64
 	// SenderTerm is the sender's current term, so at least the term that committed the entry. Raft
 	// assumes that a member knows of no commit from a term after its own: it would acknowledge the
-	// entry to a deposed leader that lacks it. It is 0 from and to builds before data format 13.
+	// entry to a deposed leader that lacks it.
 	SenderTerm uint64
 }
 
 // DecodeCommitHint decodes a message of wire.KindCommitHint.
 func DecodeCommitHint(b []byte) (CommitHint, error) {
-	if len(b) != hintBytes && len(b) != legacyHintBytes {
+	if len(b) != hintBytes {
 		return CommitHint{}, wire.ErrShortMessage
 	}
-	h := CommitHint{
-		Index: binary.LittleEndian.Uint64(b[1:]),
-		Term:  binary.LittleEndian.Uint64(b[9:]),
-	}
-	if len(b) == hintBytes {
-		h.SenderTerm = binary.LittleEndian.Uint64(b[legacyHintBytes:])
-	}
-	return h, nil
+	return CommitHint{
+		Index:      binary.LittleEndian.Uint64(b[1:]),
+		Term:       binary.LittleEndian.Uint64(b[9:]),
+		SenderTerm: binary.LittleEndian.Uint64(b[17:]),
+	}, nil
 }
 
-// Encode returns the message, including its kind. It omits a SenderTerm of 0.
+// Encode returns the message, including its kind.
 func (h CommitHint) Encode() []byte {
 	b := append(make([]byte, 0, hintBytes), wire.KindCommitHint)
 	b = binary.LittleEndian.AppendUint64(b, h.Index)
 	b = binary.LittleEndian.AppendUint64(b, h.Term)
-	if h.SenderTerm == 0 {
-		return b
-	}
 	return binary.LittleEndian.AppendUint64(b, h.SenderTerm)
 }

@@ -91,7 +91,7 @@ type Network interface {
 
 // Formats is the format information in a member's handshake.
 type Formats struct {
-	// Reads are the versions that it can read. It is zero from detcd 0.1.0.
+	// Reads are the versions that it can read.
 	Reads format.Range
 	// Needs is the newest version that its messages may have, so receivers must read it. Zero means
 	// unknown.

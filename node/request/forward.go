@@ -26,12 +26,7 @@ func (f forward) send(n port.Network, leader port.MemberID, class port.Class) {
 }
 
 func (f forward) append(b []byte) []byte {
-	if f.term == 0 {
-		b = append(b, wire.KindForward)
-	} else {
-		b = append(b, wire.KindForwardIn)
-		b = binary.LittleEndian.AppendUint64(b, f.term)
-	}
+	b = binary.LittleEndian.AppendUint64(append(b, wire.KindForwardIn), f.term)
 	return append(b, f.batch...)
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -36,7 +35,7 @@ func (p *Proposals) SendLastRun(msg *raftpb.Message) {
 	}
 	to := port.MemberID(msg.GetTo())
 	r := lastRun{term: p.env.Term(), incarnation: p.lastIncarnationOf(msg.GetTo())}
-	if r.incarnation != 0 && p.hooks.PeerSupports(to, format.FileNames) {
+	if r.incarnation != 0 {
 		p.ports.Network.Send(to, wire.RaftClass(msg), r.encode())
 	}
 }

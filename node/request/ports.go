@@ -5,7 +5,6 @@ import (
 
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -24,8 +23,6 @@ type Ports struct {
 type Hooks struct {
 	// HasStarted reports whether a member is known to have had a log.
 	HasStarted func(id port.MemberID) bool
-	// PeerSupports reports whether this build and a peer's both read a format version.
-	PeerSupports func(id port.MemberID, v format.Version) bool
 	// LogSuspect reports that this member may run on an old copy of its data.
 	LogSuspect func() bool
 	// CannotApply returns an error if a read should not wait for this member's disk to recover, as

@@ -3,7 +3,6 @@ package request
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -49,7 +48,6 @@ type Proposals struct {
 	ports      *Ports
 	hooks      *Hooks
 	log        *raftlog.Log
-	deferred   []deferredRequest // oldest first
 	backlog    *Backlog
 	valueReads *valueReads
 	// unsynced are the applied requests that wait in respondAfterSync.
@@ -58,6 +56,7 @@ type Proposals struct {
 	anySent bool
 	// postponed is set while a batch waits for suspect to become false.
 	postponed bool
+	floor     floorState
 }
 
 var _ core.Proposer = (*Proposals)(nil)
@@ -145,7 +144,7 @@ func (p *Proposals) Propose(
 	p.enqueue(priority, request, done)
 }
 
-// ProposeChange is Propose for a membership change. The cluster's format version must support it.
+// ProposeChange is Propose for a membership change.
 func (p *Proposals) ProposeChange(
 	c *logentry.MemberChange, patience core.Cancellation, done func(core.Applied, error),
 ) {
@@ -155,7 +154,10 @@ func (p *Proposals) ProposeChange(
 
 // Flush batches the queued requests and sends them, as far as the window allows.
 func (p *Proposals) Flush() {
-	p.releaseDeferred()
+	if p.belowFloor() {
+		p.raiseToFloor()
+		return
+	}
 	if p.postponed && !p.suspect() {
 		markSuspicionEnded.Hit()
 		p.postponed = false
@@ -170,7 +172,7 @@ func (p *Proposals) Flush() {
 }
 
 // CanFlush reports whether Flush would send a batch.
-func (p *Proposals) CanFlush() bool { return p.window.CanFlush() }
+func (p *Proposals) CanFlush() bool { return p.window.CanFlush() && !p.belowFloor() }
 
 // BeginTerm fails the term-scoped proposals, and sends the other batches to the new leader.
 func (p *Proposals) BeginTerm() {
@@ -182,7 +184,7 @@ func (p *Proposals) BeginTerm() {
 
 // Tick times out requests, and resends the batches that may have been lost.
 func (p *Proposals) Tick() {
-	p.expireDeferred()
+	p.warnIfBelowFloor()
 	p.expireUnsynced()
 	p.window.Tick(p.env.Now())
 }
@@ -191,7 +193,6 @@ func (p *Proposals) Tick() {
 func (p *Proposals) Stop() {
 	p.valueReads.window.StopWith(core.ErrStopped)
 	p.failUnsynced()
-	p.failDeferred(len(p.deferred), core.ErrNotProposable)
 	p.window.Stop(func(b *proposalBatch) error {
 		if b == nil || !b.State.sent {
 			return core.ErrNotProposable
@@ -206,7 +207,6 @@ func (p *Proposals) Stop() {
 // commit index is durable, or until the removed member exits.
 func (p *Proposals) Retire() {
 	markRetired.HitIf(p.window.Len() > 0)
-	p.failDeferred(len(p.deferred), core.ErrNotProposable)
 	p.window.Stop(func(b *proposalBatch) error {
 		if b != nil && b.Requests()[0].Payload.change != nil {
 			return nil
@@ -278,7 +278,7 @@ func (p *Proposals) SnapshotInstalled() {
 }
 
 // Pending counts the unanswered proposals of this member.
-func (p *Proposals) Pending() int { return p.window.Len() + len(p.deferred) }
+func (p *Proposals) Pending() int { return p.window.Len() }
 
 // Failures counts the proposals whose outcome was not seen in time.
 func (p *Proposals) Failures() uint64 { return p.window.Failures() }
@@ -320,7 +320,6 @@ func (p *Proposals) Send(b *proposalBatch) bool {
 		p.encodeBatch(b)
 	}
 	p.anySent = true
-	lastTerm := p.env.Term()
 	switch {
 	case b.Class() == window.InTerm:
 		return p.sendInTerm(b)
@@ -329,19 +328,15 @@ func (p *Proposals) Send(b *proposalBatch) bool {
 		if !appended {
 			return false
 		}
-	case p.env.Machine().Format() >= format.Departures:
-		msg := forward{term: p.env.Term(), batch: b.State.encoded}
-		msg.send(p.ports.Network, p.env.Leader(), networkClass(b))
 	default:
-		lastTerm = math.MaxUint64 // a delayed message may reach the leader of any later term
-		msg := forward{batch: b.State.encoded}
+		msg := forward{term: p.env.Term(), batch: b.State.encoded}
 		msg.send(p.ports.Network, p.env.Leader(), networkClass(b))
 	}
 	if !b.State.sent {
 		b.State.sent = true
 		b.State.firstTerm = p.env.Term()
 	}
-	b.State.lastTerm = max(b.State.lastTerm, lastTerm)
+	b.State.lastTerm = p.env.Term()
 	return true
 }
 
@@ -375,24 +370,13 @@ func (p *Proposals) enqueue(
 		g.ID = p.leaseIDs.next()
 	}
 	size := logentry.RequestSize(request)
-	if !priority.FollowUp && (!p.window.Admits(priority, size) ||
-		len(p.deferred) >= p.env.Config().MaxPendingRequests) {
+	if !priority.FollowUp && !p.window.Admits(priority, size) {
 		markProposalsFull.Hit()
 		p.backlog.recordRejection(priority)
 		p.env.AfterTurn(func() { done(core.Applied{}, rpctypes.ErrGRPCRequestTooManyRequests) })
 		return
 	}
 	p.env.RequestTurn()
-	if p.mustDefer(request) {
-		p.deferred = append(p.deferred, deferredRequest{
-			priority: priority,
-			request:  request,
-			bytes:    size,
-			start:    p.env.Now(),
-			done:     done,
-		})
-		return
-	}
 	p.window.Add(p.env.Now(), priority, newPendingRequest(priority, request), size, done)
 }
 
@@ -424,12 +408,12 @@ func (p *Proposals) encodeBatch(b *proposalBatch) {
 	b.State = batchState{proposal: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}
 }
 
-// newPendingRequest returns the proposal for a batch of requests. If the cluster's format version allows,
-// the proposal also records the time and the clients' addresses, for operators.
+// newProposal returns the proposal for a batch of requests. It also records the time and the
+// clients' addresses, for operators.
 func (p *Proposals) newProposal(
 	o logentry.Origin, b *proposalBatch, requests []*pb.InternalRaftRequest,
 ) *logentry.Proposal {
-	if p.env.Machine().Format() < format.Authors || p.ports.Calendar == nil {
+	if p.ports.Calendar == nil {
 		return logentry.NewBatch(o, requests)
 	}
 	address := func(i int) string { return b.Requests()[i].Payload.address }
@@ -490,7 +474,6 @@ func CertainlyNotApplied(err error) bool {
 		rpctypes.ErrGRPCRequestTooManyRequests,
 		core.ErrNotProposed,
 		core.ErrNotProposable,
-		errAuthUnsupported,
 		rpctypes.ErrGRPCUnhealthy,
 		rpctypes.ErrGRPCLearnerNotReady,
 		statemachine.ErrNotEnoughStarted,

@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -172,17 +171,12 @@ func isTransient(err error) bool {
 	return err != nil && !errors.Is(err, errRetry) && !errors.As(err, new(errDiverged))
 }
 
-// storesPromotion reports whether the data format can record obstacles and cancellation reasons.
-func (l *Leader) storesPromotion() bool { return l.View().Format() >= format.FileNames }
-
 // publishPreflight replicates the obstacles, so that every member can report them.
 func (l *Leader) publishPreflight(done func(error)) {
 	l.preflight(func(reasons []string, err error) {
 		switch text := strings.Join(reasons, "\n"); {
 		case errors.As(err, new(errDiverged)), text == l.state().Promotion.Preflight:
 			done(err)
-		case !l.storesPromotion():
-			done(errors.New(strings.Join(reasons, "; ")))
 		default:
 			l.propose(&logentry.Follow{Kind: logentry.FollowPreflight, Text: text}, done)
 		}

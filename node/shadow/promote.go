@@ -84,11 +84,7 @@ func (l *Leader) cancel(step uint64, reason string, done func(error)) {
 		return
 	}
 	l.Logger.Log(port.Warn, "cancelling the promotion", "why", reason)
-	r := &logentry.Follow{Kind: logentry.FollowCancel, Step: step, Text: reason}
-	if !l.storesPromotion() {
-		r = &logentry.Follow{Kind: logentry.FollowAbort}
-	}
-	l.propose(r, done)
+	l.propose(&logentry.Follow{Kind: logentry.FollowCancel, Step: step, Text: reason}, done)
 }
 
 // freezeWindowError explains why the alarm may not be raised now. Waiting helps only if the command

@@ -212,6 +212,9 @@ func TestFence_AStoredPhaseProvesNothing(t *testing.T) {
 				_ = r.confirm() // checked below
 			}
 			r.want(phase)
+			index, _ := r.machine.Applied()
+			r.machine.Apply(index+1, 2, &logentry.Proposal{Origin: origin(index + 1), Raise: format.Floor}, false)
+			r.machine.Publish()
 			r.reelect(true)
 			r.pass(time.Second)
 			r.want(logentry.Thawing)
@@ -220,19 +223,17 @@ func TestFence_AStoredPhaseProvesNothing(t *testing.T) {
 }
 
 func TestFence_SurvivesSlowStopsAndLeaderChanges(t *testing.T) {
-	for _, version := range []format.Version{format.Shadows, format.FileNames} {
-		r := newRigAt(t, version, "a", "b", "c").frozen()
-		r.down = true
-		r.draining = true
-		r.pass(time.Minute)
-		r.want(logentry.Frozen)
-		if trouble := r.state().LastError; !strings.Contains(trouble, "at c is shutting down") {
-			t.Errorf("it waits for %q", trouble)
-		}
-		r.reelect(false)
-		r.draining = false
-		r.wantPromoted()
+	r := newRig(t, "a", "b", "c").frozen()
+	r.down = true
+	r.draining = true
+	r.pass(time.Minute)
+	r.want(logentry.Frozen)
+	if trouble := r.state().LastError; !strings.Contains(trouble, "at c is shutting down") {
+		t.Errorf("it waits for %q", trouble)
 	}
+	r.reelect(false)
+	r.draining = false
+	r.wantPromoted()
 }
 
 func TestFence_AttestationDoesNotWaiveTheWindow(t *testing.T) {
@@ -330,16 +331,14 @@ func TestPreflight_AnAlarmDuringTheComparisonIsTheSourcesOwn(t *testing.T) {
 }
 
 func TestDeadline_ANewLeaderDoesNotWaitForRenewalsThatCannotCome(t *testing.T) {
-	for _, version := range []format.Version{format.Shadows, format.FileNames} {
-		r := newRigAt(t, version, "a").following()
-		r.must(logentry.Follow{Kind: logentry.FollowPromote})
-		r.reelect(false)
-		r.pass(15 * time.Second)
-		r.want(logentry.Shadowing)
-		r.must(promote)
-		r.pass(2 * time.Second)
-		r.want(logentry.Frozen)
-	}
+	r := newRig(t, "a").following()
+	r.must(logentry.Follow{Kind: logentry.FollowPromote})
+	r.reelect(false)
+	r.pass(15 * time.Second)
+	r.want(logentry.Shadowing)
+	r.must(promote)
+	r.pass(2 * time.Second)
+	r.want(logentry.Frozen)
 }
 
 func TestPromotion_AFailingComparisonDoesNotKeepTheSourceBusy(t *testing.T) {
@@ -405,27 +404,25 @@ func TestFence_EnablingAuthenticationCancels(t *testing.T) {
 
 func TestThaw_KeepsAnAlarmThatThePromotionCannotHaveRaised(t *testing.T) {
 	for _, name := range []string{"cancelled", "new leader", "stopped"} {
-		for _, version := range []format.Version{format.Shadows, format.FileNames} {
-			r := newRigAt(t, version, "a").following()
-			r.listed = true
-			if name == "stopped" {
-				r.head = 0
-			}
-			r.must(promote)
-			r.pass(100 * time.Millisecond)
-			if name == "new leader" {
-				r.reelect(false)
-			}
-			r.pass(time.Minute)
-			r.want(logentry.Shadowing)
-			if !r.listed {
-				t.Errorf("%s, format %d: the source's own alarm was cleared", name, version)
-			}
-			r.must(logentry.Follow{Kind: logentry.FollowAbort})
-			r.pass(time.Minute)
-			if r.listed {
-				t.Errorf("%s, format %d: a later abort left the alarm", name, version)
-			}
+		r := newRig(t, "a").following()
+		r.listed = true
+		if name == "stopped" {
+			r.head = 0
+		}
+		r.must(promote)
+		r.pass(100 * time.Millisecond)
+		if name == "new leader" {
+			r.reelect(false)
+		}
+		r.pass(time.Minute)
+		r.want(logentry.Shadowing)
+		if !r.listed {
+			t.Errorf("%s: the source's own alarm was cleared", name)
+		}
+		r.must(logentry.Follow{Kind: logentry.FollowAbort})
+		r.pass(time.Minute)
+		if r.listed {
+			t.Errorf("%s: a later abort left the alarm", name)
 		}
 	}
 }

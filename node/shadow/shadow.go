@@ -13,7 +13,6 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/state"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -123,8 +122,7 @@ func (s *Shadow) Tick(port.Instant) {
 	}
 	switch {
 	case s.ports.Follow == nil || !s.env.IsLeader() || !s.env.AppliedOwnTerm():
-	case phase == logentry.NoShadow && !s.proposing &&
-		s.env.Machine().Format() >= format.Shadows:
+	case phase == logentry.NoShadow && !s.proposing:
 		s.proposing = true
 		first := logentry.Follow{Kind: logentry.FollowBegin}
 		first.Source.Endpoints = s.ports.Follow.Endpoints

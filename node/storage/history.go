@@ -25,10 +25,9 @@ import (
 // than configured, by up to the WAL between two snapshots. If disk space is low, it is shorter.
 type history struct {
 	core.NopTask
-	env       *core.Env
-	ports     *Ports
-	log       *raftlog.Log
-	fileNames *fileNames
+	env   *core.Env
+	ports *Ports
+	log   *raftlog.Log
 	// unusedFiles returns the value files that the current state does not reference.
 	unusedFiles func() []values.File
 
@@ -118,7 +117,7 @@ func (h *history) Tick(now port.Instant) {
 	h.flushing = true
 	var err error
 	h.ports.WatermarkLane.Run(func() {
-		err = h.fileNames.appendTimeline(disk, chapter, marks)
+		err = entrytimes.Append(disk, chapter, marks)
 	}, func() {
 		h.flushing = false
 		if err != nil && h.env.Err() == nil {

@@ -10,12 +10,12 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/state"
+	"github.com/detcd/detcd/node/storage/entrytimes"
 	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/node/storage/transfer"
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -31,8 +31,6 @@ type Ports struct {
 
 	// Calendar dates snapshots and applied entries.
 	Calendar port.Calendar
-	// RaiseDirFormat raises the data directory's format. It blocks.
-	RaiseDirFormat func() error
 	// FreeMemory returns unused memory to the operating system.
 	FreeMemory func()
 	// Compacted reports a finished physical compaction. It may be nil.
@@ -50,8 +48,6 @@ type Hooks struct {
 	StepPeer func(from port.MemberID, msg *raftpb.Message) error
 	// HandleReady processes Raft's Ready at once.
 	HandleReady func()
-	// PeerFormat returns the newest format version that a peer reads.
-	PeerFormat func(port.MemberID) format.Version
 	// BackedUp returns the index after which continuous backup needs the WAL, or 0.
 	BackedUp func() uint64
 	// LowOnSpace reports that the member is not known to have space for more data.
@@ -69,7 +65,7 @@ type Hooks struct {
 // Tasks are the background tasks of Storage. The event loop decides their order.
 type Tasks struct {
 	Offers, Transfers, Compactions, Collector, Snapshots, Values core.Applier
-	History, Retention, Budget, FileNames                        core.Task
+	History, Retention, Budget                                   core.Task
 }
 
 // Storage owns a member's snapshots and value files, and decides how much of the WAL is retained.
@@ -85,7 +81,6 @@ type Storage struct {
 	snapshots    snapshotter
 	values       valueFiles
 	budget       budget
-	fileNames    fileNames
 }
 
 // New returns a member's storage. Open must follow.
@@ -102,7 +97,6 @@ func New(
 		log:         log,
 		values:      &s.values,
 		history:     &s.history,
-		peerFormat:  hooks.PeerFormat,
 		mustUnpin:   hooks.MustUnpin,
 		saving:      s.snapshots.saving,
 		stepPeer:    hooks.StepPeer,
@@ -111,12 +105,10 @@ func New(
 	}
 	s.transfers.open()
 	s.compactions = compactionSweep{env: env, ports: ports, machine: machine, views: views}
-	s.fileNames = fileNames{env: env, ports: ports, log: log}
 	s.history = history{
 		env:         env,
 		ports:       ports,
 		log:         log,
-		fileNames:   &s.fileNames,
 		unusedFiles: s.values.unusedFiles,
 	}
 	s.retention = retention{
@@ -175,7 +167,6 @@ func (s *Storage) Tasks() Tasks {
 		History:     &s.history,
 		Retention:   &s.retention,
 		Budget:      &s.budget,
-		FileNames:   &s.fileNames,
 	}
 }
 
@@ -208,16 +199,17 @@ func (s *Storage) Load(mark *wal.SnapshotMark, fits func(int64) error) (core.Sav
 // blocks.
 func (s *Storage) Undo() error { return s.values.files.Undo() }
 
-// Start deletes the files that the opened WAL does not reference. It blocks.
+// Start renames the files that have old names, and deletes those that the opened WAL does not
+// reference. It blocks.
 func (s *Storage) Start() error {
-	if err := s.fileNames.open(); err != nil {
+	if err := entrytimes.Rename(s.history.ports.SnapshotDisk); err != nil {
 		return err
 	}
 	if err := s.snapshots.sweep(); err != nil {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	s.values.files.KeepOpen()
-	s.compactions.replayEnd = s.fileNames.log.LastIndex()
+	s.compactions.replayEnd = s.history.log.LastIndex()
 	return nil
 }
 

@@ -35,8 +35,6 @@ type Transfers struct {
 	sender   *transfer.Sender
 	receiver *transfer.Receiver
 
-	// peerFormat is Hooks.PeerFormat.
-	peerFormat func(port.MemberID) format.Version
 	// mustUnpin is Hooks.MustUnpin.
 	mustUnpin func(compacted int64) bool
 	// saving reports whether a local snapshot is being written or recorded.
@@ -138,7 +136,7 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		Message:  encoded,
 		State:    state,
 		Stored:   stored,
-		Compress: t.allowsValueFiles(to),
+		Compress: t.values.allowed(),
 	})
 }
 
@@ -440,14 +438,6 @@ func (t *Transfers) MayWaitForFollower(to port.MemberID) bool {
 func (t *Transfers) MayWaitForLeader(o *transfer.Offer) bool {
 	applied, _ := t.env.Machine().Applied()
 	return o.Message.GetTerm() >= t.env.Term() && applied == t.appliedAtBegin
-}
-
-// allowsValueFiles reports whether a follower may store the values of this member's state in files.
-// A restored cluster has value files before its format version allows them, and cannot raise the
-// version while a member is absent.
-func (t *Transfers) allowsValueFiles(follower port.MemberID) bool {
-	return t.env.Machine().Format() >= format.ValueFiles ||
-		t.values.allowed() && t.peerFormat(follower) >= format.ValueFiles
 }
 
 // awaited returns the indexes of the sent snapshots after which followers will need the WAL.

@@ -110,7 +110,7 @@ func (v *valueFiles) open() (err error) {
 	return err
 }
 
-// allowed reports whether the data format allows value files, which an older build cannot read.
+// allowed reports whether the data format allows value files. The oldest ones do not.
 func (v *valueFiles) allowed() bool { return v.machine.FilesAllowed() }
 
 // withinLimit reports whether the values in memory are within Limits.ValueMemory.

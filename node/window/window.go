@@ -96,6 +96,15 @@ func (w *Window[Q, A, S]) AddInTerm(now port.Instant, payload Q, bytes int, done
 	w.enqueue(InTerm, "", r)
 }
 
+// StartInTerm is AddInTerm for a request that overtakes all queues. It is sent at once, in a batch
+// of its own, so the window must have capacity for that.
+func (w *Window[Q, A, S]) StartInTerm(now port.Instant, payload Q, done func(A, error)) {
+	r := Request[Q, A]{Payload: payload, Start: now, Done: done}
+	if w.register(InTerm, "", &r) {
+		w.start(now, &Batch[Q, A, S]{class: InTerm, requests: []Request[Q, A]{r}, cost: r.cost()})
+	}
+}
+
 // Queued reports whether any request is not in a batch yet.
 func (w *Window[Q, A, S]) Queued() bool {
 	r, _ := w.peek()
@@ -209,15 +218,20 @@ func (w *Window[Q, A, S]) classOf(rank core.Priority) class {
 }
 
 func (w *Window[Q, A, S]) enqueue(c class, client string, r Request[Q, A]) {
-	q := &w.queues[c]
-	r.client = q.clientOf(client)
+	if w.register(c, client, &r) {
+		w.queues[c].push(r)
+	}
+}
+
+// register counts a new request. It rejects the request, and returns false, after Stop.
+func (w *Window[Q, A, S]) register(c class, client string, r *Request[Q, A]) bool {
+	r.client = w.queues[c].clientOf(client)
 	r.client.count++
 	r.client.bytes += r.Bytes
 	w.count++
 	w.bytes += r.Bytes
 	if w.stopErr != nil {
-		w.reject([]Request[Q, A]{r}, w.stopErr)
-		return
+		w.reject([]Request[Q, A]{*r}, w.stopErr)
 	}
-	q.push(r)
+	return w.stopErr == nil
 }

@@ -13,7 +13,8 @@ import (
 const (
 	// KindRaft is a Raft message.
 	KindRaft byte = 1
-	// KindForward is a batch that a follower asks the leader to propose.
+	// KindForward is a batch that a follower asks any leader to propose. Only 0.3.0 and 0.4.0 send
+	// it, until they have applied the first entries of the log.
 	KindForward byte = 2
 	// KindChunk is a chunk of a snapshot.
 	KindChunk = transfer.KindChunk
@@ -40,7 +41,7 @@ const (
 	KindHash byte = 12
 	// KindValue requests or returns a value that is corrupt on a member's disk.
 	KindValue byte = 13
-	// KindForwardIn is KindForward for the leader of one term only. It needs format version 9.
+	// KindForwardIn is KindForward for the leader of one term only.
 	KindForwardIn byte = 14
 	// KindLastRun reports the receiver's last incarnation that the sender knows.
 	KindLastRun byte = 15

@@ -3,7 +3,7 @@ package wire
 import "bytes"
 
 // reportTag begins the health report of a heartbeat or its response. The report is protobuf field
-// 100, and the first of the message. Builds without reports skip it as an unknown field.
+// 100, and the first of the message.
 var reportTag = []byte{0xa2, 0x06}
 
 // MaxReportBytes keeps the field's length in one byte.

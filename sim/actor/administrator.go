@@ -12,12 +12,9 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
-	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // administrator creates users and roles, enables authentication, and keeps changing them during the
@@ -34,7 +31,6 @@ type administrator struct {
 	// settling is set when the final changes start, after all faults, and settled when they are
 	// done.
 	settling, settled bool
-	anyLogged         bool // a request has reached the Raft log
 }
 
 // addAdministrator adds one to the runs that have users.
@@ -58,9 +54,6 @@ func addAdministrator(a *Actors) {
 		admin.runSteps(admin.setupSteps(true), admin.scheduleNext)
 	})
 }
-
-// errTextOlderBuilds is the error while some members cannot store users.
-const errTextOlderBuilds = "detcd: users and roles need all members to run this version or a newer one; upgrade the others first"
 
 // roleOf returns a user's initial role.
 func roleOf(user string) string { return user + "'s" }
@@ -100,27 +93,13 @@ func (a *administrator) runSteps(steps []proto.Message, done func()) {
 		done()
 		return
 	}
-	if p := a.At.Process; a.Run.Healed && !a.anyLogged && p != nil && p.Member.Status().Format < format.Users {
-		a.settled = true // some member cannot store users, so there are none
-		return
-	}
 	a.send(steps[0], func(certain bool) {
 		pause := 200 * time.Millisecond // it may have to log in
 		if certain {
-			a.anyLogged = true
 			steps = steps[1:]
 			pause = 50 * time.Millisecond
 		}
 		a.Run.World.After(a.Rand.Duration(pause/10, pause), world.Client, func() { a.runSteps(steps, done) })
-	})
-}
-
-// isHeldBack reports whether a member's build keeps the cluster from storing users. The refusal
-// then takes a request timeout, which may exceed this client's. Once there are users, such a build
-// cannot start.
-func (a *administrator) isHeldBack() bool {
-	return !a.anyLogged && slices.ContainsFunc(a.Run.Present(), func(s *cluster.Replica) bool {
-		return !s.Removed && s.Reads != 0 && s.Reads < format.Users
 	})
 }
 
@@ -135,13 +114,6 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 		o := &r.History[op]
 		if ok {
 			a.recordPassword(m)
-		} else if client.HasMessage(o.Err, errTextOlderBuilds) || r.Healed && a.isHeldBack() {
-			verdict.NoUsers.If(&r.Counts, true)
-			a.settled = r.Healed
-			if !a.settled {
-				a.scheduleNext()
-			}
-			return
 		} else if o.Index == 0 {
 			a.SwitchEndpoint()
 		}

@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -42,6 +43,28 @@ func entriesIn(payload []byte) (entries [][]byte) {
 	return entries
 }
 
+const invariantFloor = "below the floor, only the format upgrade is proposed"
+
+// floor returns the oldest format version in which all builds of the run serve.
+func (c *Checks) floor() format.Version { return min(format.Floor, cmp.Or(c.Older, format.Floor)) }
+
+// checkFloor checks a committed entry. One of a term without a leader is from an offline tool.
+func (c *Checks) checkFloor(e core.LogEntry, p *logentry.Proposal) {
+	if c.format < c.floor() && p.Raise == 0 && slices.Contains(c.oldTerms, e.Term) {
+		c.Failf(invariantFloor, "entry %d is a request, in format version %d", e.Index, c.format)
+	}
+}
+
+// checkForwardedFormat checks a follower's proposal, whose encoding shows that follower's format.
+func (c *Checks) checkForwardedFormat(m cluster.Message) {
+	if wire.MessageKind(m.Payload) != "forward" {
+		return
+	}
+	if n := logentry.Needs(request.ForwardedBatch(m.Payload)); n < c.floor().Parts().Proposal {
+		c.Failf(invariantFloor, "%s forwards a request in format version %d", m.From.Replica, n)
+	}
+}
+
 // downMember is a member that is down when a leader is elected.
 type downMember struct {
 	term    uint64
@@ -49,8 +72,11 @@ type downMember struct {
 	epoch   uint32 // of its last process
 }
 
-// recordDownMembers records the members that are down when a leader is elected.
-func (c *Checks) recordDownMembers(term uint64) {
+// recordElection records the format, and the members that are down, when a leader is elected.
+func (c *Checks) recordElection(term uint64) {
+	if c.format < format.Floor {
+		c.oldTerms = append(c.oldTerms, term)
+	}
 	if c.Older == 0 {
 		return
 	}
@@ -62,11 +88,10 @@ func (c *Checks) recordDownMembers(term uint64) {
 }
 
 // checkFormatUpgrade checks that the leader of a term has heard from every member before a format
-// upgrade: an absent one may return with an older build. Formats that the older build reads are
-// exempt, so that a member that never started can be removed. A cluster that has not served yet
-// waits for no member.
+// upgrade: an absent one may return with an older build. Formats that every build reads are
+// exempt. A cluster that has not served yet waits for no member.
 func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
-	if to <= c.Older || !c.serving {
+	if to <= max(c.Older, format.Floor) || !c.serving {
 		return
 	}
 	for _, down := range c.downAtElection {
@@ -81,17 +106,16 @@ func (c *Checks) checkFormatUpgrade(term uint64, to format.Version) {
 func (ps *processState) checkAnnouncement(f port.Formats) {
 	raises := f.Needs > max(ps.announced, ps.checks.format)
 	ps.announced = f.Needs
-	// The removal of an absent member needs this format, whatever that member reads.
-	if !raises || f.Needs <= format.ProposalHeaders || ps.Role != core.Leader || ps.Member == nil {
+	if !raises || f.Needs <= format.Floor || ps.Role != core.Leader || ps.Member == nil {
 		return
 	}
 	v := ps.Member.AcquireView()
 	defer v.Release()
 	for _, m := range v.Members() {
-		if h, known := ps.Handshakes[port.MemberID(m.ID)]; known && h.Reads.Known().Newest < f.Needs {
+		if h, known := ps.Handshakes[port.MemberID(m.ID)]; known && h.Reads.Newest < f.Needs {
 			ps.checks.Failf("the format version is raised when all members are there",
 				"%s raises the format version to %d, although %x has said that it reads only up to %d",
-				ps.Replica.Name, f.Needs, m.ID, h.Reads.Known().Newest)
+				ps.Replica.Name, f.Needs, m.ID, h.Reads.Newest)
 		}
 	}
 }

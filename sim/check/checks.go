@@ -34,6 +34,7 @@ type Checks struct {
 	Saving *cluster.Replica
 
 	downAtElection []downMember
+	oldTerms       []uint64     // whose leaders were elected below the floor
 	imageRNG       *prng.Source // see crashimage.go
 	slowReadRNG    *prng.Source // see roots.go; nil disables slow readers
 	backups        backupState
@@ -143,6 +144,7 @@ func (c *Checks) handleCommitted(ps *processState, e core.LogEntry) {
 	if needs := logentry.Needs(e.Data); b.Raise == 0 && needs > c.format {
 		c.Failf("the format version is raised before it is used", "entry %d is written in format version %d, and the cluster's is %d", e.Index, needs, c.format)
 	}
+	c.checkFloor(e, b)
 	origin := b.Origin
 	if origin == (logentry.Origin{}) && b.Raise != 0 { // a bootstrap entry has no proposer
 		c.format = max(c.format, b.Raise) // a restored state may be newer
@@ -229,7 +231,7 @@ func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.Kept.Elected(term)
 	c.steps.electedAt[term] = c.Now()
 	c.Violated(c.leaders.Elected(uint64(ps.Replica.Peer.ID), uint64(ps.Replica.Host.Epoch()), term))
-	c.recordDownMembers(term)
+	c.recordElection(term)
 }
 
 // TenureGap is the longest time that a leader may apply nothing, and still count as able to commit.

@@ -20,7 +20,6 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // This file checks crash consistency. A crash does harm only at a few moments, which faults seldom
@@ -271,14 +270,13 @@ func (w *sideWorld) checkElection(without *cluster.Replica) {
 }
 
 // startAll opens copies of all remaining members but one. It returns false if no guarantee holds: a
-// member is damaged, not ready, or of a build without commit hints.
+// member is damaged or not ready.
 func (w *sideWorld) startAll(without *cluster.Replica) bool {
 	for _, s := range w.checks.Replicas {
 		if s == without || s.Gone || (s.Learner || s.Pending) && !s.Began {
 			continue
 		}
-		if older := s.Reads; s.Unready() || s.LacksUpTo > 0 || s.WrongFrom > 0 ||
-			older != 0 && older < format.Departures {
+		if s.Unready() || s.LacksUpTo > 0 || s.WrongFrom > 0 {
 			return false
 		}
 		c := w.copyMember(s)

@@ -8,7 +8,6 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 func (c *Checks) addFileNameChecks() {
@@ -17,9 +16,6 @@ func (c *Checks) addFileNameChecks() {
 		ports.SnapshotDisk = nameCheckedDisk{ports.SnapshotDisk, c.stateOf(p)}
 	})
 	c.On.Started.Add(func(p *cluster.Process) {
-		if !formatFileUpgraded(p.Replica) {
-			return
-		}
 		for _, disk := range cluster.DiskNames {
 			names, _ := p.Replica.Host.Disk(disk).List() // never fails
 			for _, name := range names {
@@ -53,22 +49,12 @@ func (d nameCheckedDisk) Create(name string, size int64) (port.File, error) {
 // Rename implements port.Disk.
 func (d nameCheckedDisk) Rename(from, to string) error {
 	d.checkName(to)
-	c := d.owner.checks
-	if filepath.Ext(from) == ".log" && d.owner.Member != nil && c.format < format.FileNames {
-		c.Failf("files keep their names while a rollback is possible",
-			"%s renames %s in format version %d", d.owner.Replica, from, c.format)
-	}
 	return d.Disk.Rename(from, to)
 }
 
 func (d nameCheckedDisk) checkName(name string) {
 	s := d.owner.Replica
 	if ext := filepath.Ext(name); ext != ".seg" && ext != ".marks" || formatFileUpgraded(s) {
-		return
-	}
-	// If FORMAT was lost, a start rewrites it only after it has opened the WAL.
-	if d.owner.Member == nil &&
-		!s.Host.Tree().Exists(filepath.Join(s.Flags.DataDir, datadir.MemberName, datadir.FormatName)) {
 		return
 	}
 	d.owner.checks.Failf("older builds refuse a directory with new file names",

@@ -123,6 +123,7 @@ func (c *Checks) addTurnChecks() {
 	})
 	c.On.Sending.Add(func(m cluster.Message) bool {
 		c.stateOf(m.From).checkSend(m.Payload)
+		c.checkForwardedFormat(m)
 		return false
 	})
 	c.On.Peers.Add(func(p *cluster.Process, peers []port.Peer) { c.checkRemovedPeers(p.Replica.Name, peers) })

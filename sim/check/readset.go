@@ -6,15 +6,12 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine/format"
-	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// checkNoDiskReads checks that applying an entry has read no value from disk. Entries in older
-// formats are exempt.
+// checkNoDiskReads checks that applying an entry has read no value from disk.
 func (ps *processState) checkNoDiskReads() {
 	reads := ps.Replica.Host.Disk("snap").Reads() - ps.readsBeforeApply
-	if reads == 0 || logentry.Needs(ps.applying.Data) < format.ReadSets {
+	if reads == 0 {
 		return
 	}
 	ps.checks.Fail(&cluster.Failure{Invariant: "an entry is applied without a wait for the disk",

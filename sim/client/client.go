@@ -23,7 +23,6 @@ import (
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Is reports whether the value of a reply has type T.
@@ -179,15 +178,13 @@ func (c *Client) startCall(rpc *Call, op int, msg proto.Message, cred credential
 	l := rpc.Open(methodPath(msg), r.transport.caller(call.Caller{Token: cred.Token, Address: c.Address, RequiresLeader: c.requiresLeader}))
 	admission, start := &admissionChecker{Client: c, op: op, process: process}, r.status.captureStart(process)
 	start.term = currentTerm
-	// Before data format Departures, a copy of a batch may reach any leader, even a later one.
-	checkAbandoned := process.Member.Status().Format >= format.Departures
 	var a Answer
 	l.onRequest = func() { admission.observeRequest(msg) }
 	l.onResult = func(need call.Need, got call.Result) {
 		// The client cannot abandon an alarm that is raised in place of its request.
 		ownRequest := need.Request.GetAlarm() == nil || Is[*pb.AlarmRequest](msg)
 		admission.observeError(got.Err)
-		if got.Applied.Index != 0 && checkAbandoned && ownRequest {
+		if got.Applied.Index != 0 && ownRequest {
 			r.Checks.NotAbandoned(op, got.Applied.Index, rpc.abandonedAt)
 		}
 	}

@@ -66,7 +66,7 @@ func (a *startAttempt) RequestReplacement(url string, _ uint64, old port.MemberI
 	if err != nil {
 		c.Failf("recoverability", "%s cannot read the request of %s: %v", o.Replica, a.replica, err)
 	}
-	request := received.Replacement(old, c.Setup.Limits.StrictReconfig)
+	request := received.Replacement(old)
 	result, done := errNoResponse, false
 	finish := func(err error) {
 		if !done {

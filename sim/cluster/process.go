@@ -53,7 +53,7 @@ func (p processAdapter) Receive(from port.MemberID, payload []byte) {
 func (p processAdapter) PeerConnected(from port.MemberID, f port.Formats) {
 	c := p.Replica.Cluster
 	c.Story.SayOf(story.OfDetails, "%s greets %s: it reads format versions up to %d",
-		c.NameOf(from), p.Replica.Name, f.Reads.Known().Newest)
+		c.NameOf(from), p.Replica.Name, f.Reads.Newest)
 	if p.Handshakes == nil {
 		p.Handshakes = map[port.MemberID]port.Formats{}
 	}

@@ -115,7 +115,6 @@ func (s *Replica) Config() core.Config {
 	c := s.Cluster.Setup.Node
 	c.ID = s.Peer.ID
 	c.KnownFormat = s.Reads
-	c.OmitHealthReports = s.Reads != 0
 	if s.Joins != nil {
 		c.Bootstrap = nil
 		c.Joins = s.Joins

@@ -43,7 +43,6 @@ func New(c *client.Clients) *Injector {
 	addStaleDiskChecks(in)
 	in.On.Removed.Add(listCurrentPeers)
 	trackMissedOlderBuilds(in)
-	in.On.Logged.Add(in.replaceIfStranded)
 	addDamageChecks(in)
 	enableAddressing(in)
 	return in

@@ -130,7 +130,7 @@ func (m *memoryLimits) isSpareLaggard(p *cluster.Process) bool {
 	v := p.Member.AcquireView()
 	defer v.Release()
 	impaired := func(s *cluster.Replica) bool {
-		return s != p.Replica && (s.Process == nil || s.Unready() || s.Reads != 0 ||
+		return s != p.Replica && (s.Process == nil || s.Unready() ||
 			s.Host.Disk("snap").Bounded() || s.Process.Member.Status().Health.Cause != node.Healthy)
 	}
 	return v.Keys() > 0 && len(v.Alarms()) == 0 && p.Member.Status().Health.Cause == node.Lagging &&

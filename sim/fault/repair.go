@@ -99,21 +99,6 @@ func (in *Injector) replaceDisk(s *cluster.Replica) {
 	in.Empty(s, false)
 }
 
-// replaceIfStranded follows the advice in the server log of a member whose peers have bootstrapped
-// without it.
-func (in *Injector) replaceIfStranded(s *cluster.Replica, message string) {
-	if !strings.HasPrefix(message, "this member has no data, and its peers") {
-		return
-	}
-	p := s.Process
-	in.After(0, func() {
-		if s.Process == p {
-			in.AllowChanges()
-			in.replaceDisk(s)
-		}
-	})
-}
-
 // ReplaceDamagedDisks replaces the disks of members that run with damage, and reports whether there
 // were any. Call it once the product has had time for its own repairs.
 func (in *Injector) ReplaceDamagedDisks() (replaced bool) {

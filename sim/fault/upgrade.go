@@ -11,21 +11,7 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// pickOlderFormat draws the newest data format that the older build reads. It often predates
-// authentication. All lack health reports.
-func pickOlderFormat(in *Injector) {
-	in.checks.Older = format.Admission - 1
-	switch prng.New(in.Setup.Seed, "how old").Weighted([]int{4, 2, 1, 3}) {
-	case 0:
-		in.checks.Older = format.Users - 1
-	case 1:
-		in.checks.Older = format.Authors
-	case 3:
-		in.checks.Older = format.Admission
-	}
-}
-
-// PickMixed starts some clusters with two builds, of which the older reads fewer format versions.
+// PickMixed starts some clusters with two builds, of which the older lacks the newest format.
 func PickMixed(in *Injector, force bool) {
 	rng := prng.New(in.Setup.Seed, "mixed")
 	permille := 250
@@ -33,11 +19,11 @@ func PickMixed(in *Injector, force bool) {
 		permille = 500
 	}
 	if mixed := rng.Permille(permille) && in.Setup.OlderBuilds; !mixed && !force ||
-		max(len(in.Replicas), in.Setup.GrowTo) < 2 || format.Newest == format.Oldest {
+		max(len(in.Replicas), in.Setup.GrowTo) < 2 || format.Newest == format.Floor {
 		return
 	}
 	in.Setup.Faults["upgrade"] = in.Setup.FaultPhase / 12
-	pickOlderFormat(in)
+	in.checks.Older = format.Newest - 1
 	for _, s := range in.Replicas {
 		if rng.Permille(700) {
 			s.Reads = in.checks.Older
@@ -121,18 +107,6 @@ func trackMissedOlderBuilds(in *Injector) {
 		}
 		for _, s := range in.Replicas {
 			if _, heard := p.Handshakes[s.Peer.ID]; s.Reads != 0 && !heard {
-				*downgraded(s) = true
-			}
-		}
-	})
-	// Initial members cannot withdraw their votes for a bootstrap (identity.Pledge) when an older
-	// build responds too late.
-	in.On.Reconfigured.Add(func(p *cluster.Process, _ cluster.Change) {
-		if in.checks.Serving() || p.Member == nil || p.Member.Status().HistoryID == 0 {
-			return
-		}
-		for _, s := range in.Replicas {
-			if s.Reads != 0 {
 				*downgraded(s) = true
 			}
 		}

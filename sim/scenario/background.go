@@ -12,7 +12,6 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 const invariantBackground = "background work resumes after the faults"
@@ -64,8 +63,7 @@ func BackgroundWork(r *Run) {
 			p.Replica.Host.JobsDone(scrubLane) != scrubs[p.Replica]
 	})
 	awaitEach(r, "a hash check", func(p *cluster.Process) bool {
-		return config.CompareInterval > frequent || len(r.Voters()) == 1 || hashRequests > 0 ||
-			p.Member.Status().Format < format.Comparison
+		return config.CompareInterval > frequent || len(r.Voters()) == 1 || hashRequests > 0
 	})
 	if hasBackups(r) {
 		awaitUpload(r)

@@ -23,7 +23,6 @@ import (
 	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -41,11 +40,8 @@ func backupState(r *Run) (s statemachine.BackupProgress) {
 	return s
 }
 
-// hasBackups reports whether the run has a bucket, and a data format that can use it.
-func hasBackups(r *Run) bool {
-	return r.Bucket != nil && r.Leader() != nil &&
-		r.Leader().Process.Member.Status().Format >= format.Backups
-}
+// hasBackups reports whether the run has a bucket, and a leader to use it.
+func hasBackups(r *Run) bool { return r.Bucket != nil && r.Leader() != nil }
 
 // awaitUpload waits until all writes so far are recorded as uploaded.
 func awaitUpload(r *Run) bool {

@@ -14,7 +14,7 @@ import (
 func HungCatchUp(r *Run) {
 	const maxCached = 50
 	config := &r.Setup.Node
-	if !r.begin(len(r.Voters()) == 3 && r.Checks.Older == 0 && config.CatchUpEntries <= maxCached) {
+	if !r.begin(len(r.Voters()) == 3 && config.CatchUpEntries <= maxCached) {
 		return
 	}
 	restoreNetwork := useFastNetwork(r)

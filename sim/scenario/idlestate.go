@@ -12,7 +12,6 @@ import (
 	"github.com/detcd/detcd/sim/check/idle"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 const (
@@ -59,7 +58,7 @@ func describeUnrest(r *Run, p *cluster.Process, busy []string) (promise, problem
 	case status.Health.Cause != node.Healthy || status.Health.Wait != 0 || status.Stalled ||
 		status.NeedsSpaceAlarm || status.Backpressure || status.Installing || status.SnapshotOverdue ||
 		status.Corrupt || status.Unsynced > 0 || status.Leader == 0 ||
-		status.Backup.Problem != "" && status.Format >= format.Backups ||
+		status.Backup.Problem != "" ||
 		len(status.Waiting)+len(status.ForeignPeers)+status.PinnedViews > 0:
 		return invariantIdle, fmt.Sprintf("reports %+v", status)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -26,9 +25,7 @@ import (
 // serve.
 func DiesWithinChange(r *Run) {
 	rng := r.World.Stream("dies within a change")
-	// Builds without commit hints can be left without a leader, as etcd can (peer/hints.go).
-	lacksHints := func(s *cluster.Replica) bool { return s.Reads != 0 && s.Reads < format.Departures }
-	if !r.begin(len(r.Voters()) >= 3 && !slices.ContainsFunc(r.Present(), lacksHints)) {
+	if !r.begin(len(r.Voters()) >= 3) {
 		return
 	}
 	r.AllowChanges()

@@ -15,7 +15,6 @@ import (
 	"github.com/detcd/detcd/sim/check/verdict"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // corruptMemory corrupts the state of a minority, which must detect that and exit. It reports
@@ -25,7 +24,7 @@ func corruptMemory(r *Run) bool {
 	healthy := shuffled(r.Voters(), rng)
 	if r.Setup.Node.CompareInterval == time.Hour || len(healthy) < 3 ||
 		slices.ContainsFunc(healthy, func(s *cluster.Replica) bool {
-			return s.Process == nil || s.Process.Member.Status().Format < format.Comparison
+			return s.Process == nil
 		}) || !r.begin(true) {
 		return false
 	}

@@ -94,7 +94,7 @@ func (r *offlineRestore) checkRestore(rng *prng.Source) error {
 		return saved.State(cluster.RestoreHooks(o).Change)
 	})
 	if err == nil {
-		err = r.checkState(to, statemachine.Loss{}, true)
+		err = r.checkState(to, statemachine.Loss{})
 	}
 	if err != nil {
 		return fmt.Errorf("a restore: %w", err)
@@ -133,7 +133,7 @@ func (r *offlineRestore) checkRecover(rng *prng.Source) error {
 		err = fmt.Errorf("at most %d values are damaged, but it reports that %v",
 			maxLost, &result.Dropped)
 	case err == nil:
-		err = r.checkState(to, result.Dropped, r.original.Format() >= format.ValueFiles)
+		err = r.checkState(to, result.Dropped)
 	}
 	if err != nil {
 		err = fmt.Errorf("a recovery, with a bad byte in %q: %w", badFile, err)
@@ -142,7 +142,7 @@ func (r *offlineRestore) checkRecover(rng *prng.Source) error {
 }
 
 // checkState compares a new cluster's data with the old state.
-func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wantValueFiles bool) error {
+func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss) error {
 	data, err := offline.Read(r.config, to, false)
 	if err != nil {
 		return err
@@ -175,7 +175,7 @@ func (r *offlineRestore) checkState(to node.Ports, dropped statemachine.Loss, wa
 			return errors.New("its revision history has another hash")
 		}
 	}
-	return r.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term, wantValueFiles)
+	return r.checkSnapshotLayout(to.SnapshotDisk, data.Index, data.Term)
 }
 
 func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
@@ -189,16 +189,15 @@ func liveKeys(v *statemachine.View) ([]*mvccpb.KeyValue, error) {
 	return all.Response().GetKvs(), nil
 }
 
-// checkSnapshotLayout checks that the snapshot loads and, with wantValueFiles, has no large values
-// inline.
-func (r *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64, wantValueFiles bool) error {
+// checkSnapshotLayout checks that the snapshot loads, and has no large values inline.
+func (r *offlineRestore) checkSnapshotLayout(d port.Disk, index, term uint64) error {
 	files, err := values.Open(d, wal.Identity{}, values.Options{})
 	if err != nil {
 		return err
 	}
 	outside := store.External{From: r.config.Limits.ValuesFrom, Files: files}
 	machine, _, err := snapshot.LoadWith(d, wal.SnapshotMark{Index: index, Term: term}, format.Newest, outside)
-	if err == nil && wantValueFiles && machine.ValuesInMemory() > 0 {
+	if err == nil && machine.ValuesInMemory() > 0 {
 		err = fmt.Errorf("its snapshot has %d bytes of large values inline", machine.ValuesInMemory())
 	}
 	return errors.Join(err, files.Close())

@@ -34,7 +34,8 @@ func formatUpgraded(r *Run) bool {
 	}
 	for _, s := range present {
 		if s.Process == nil || s.Process.Member.Status().Format < to {
-			return s.Process != nil && verdict.AbsentMember.If(&r.Counts, absent)
+			return s.Process != nil && s.Process.Member.Status().Format >= format.Floor &&
+				verdict.AbsentMember.If(&r.Counts, absent)
 		}
 	}
 	return true
@@ -298,9 +299,7 @@ func awaitHistorySpill(r *Run, when string) {
 	for until := r.World.Now() + historySpillTimeout; limit > 0 && r.Failure == nil; {
 		present := r.Present()
 		i := slices.IndexFunc(present, func(s *cluster.Replica) bool {
-			v := s.Process.Member.AcquireView()
-			defer v.Release()
-			return v.Format() >= format.ValueFiles && s.Process.Member.History() > limit
+			return s.Process.Member.History() > limit
 		})
 		if i < 0 {
 			return

@@ -15,7 +15,7 @@ import (
 // RemovedUnderLoad removes a follower at which a client writes, while the leader's messages to it
 // are lost for a moment. It must still learn of its removal, and so of each write's outcome.
 func RemovedUnderLoad(r *Run) {
-	if !r.begin(len(r.Voters()) >= 3 && r.MembersChange() && r.Checks.Older == 0) {
+	if !r.begin(len(r.Voters()) >= 3 && r.MembersChange() && r.Clients.Damage.HasDiskIDs()) {
 		return
 	}
 	r.AllowChanges()

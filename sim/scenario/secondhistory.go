@@ -16,7 +16,6 @@ import (
 	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // At the end of some runs a majority of the initial members is wiped while the survivors are away,
@@ -72,7 +71,7 @@ func SecondHistory(r *Run) {
 func (b *splitBrain) chooseSides() (wiped []*cluster.Replica) {
 	voters := b.Voters()
 	if b.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Replica) bool {
-		return s.Process == nil || s.Process.Member.Status().Format < format.Admission
+		return s.Process == nil
 	}) {
 		return nil
 	}

@@ -155,7 +155,7 @@ func (n *Net) exchangeHandshakes(e *event, to *Host) bool {
 	if e.senderEpoch == src.epoch && src.up {
 		to.receiveHandshake(src)
 	}
-	receiverReads, senderReads := to.formats.Reads.Known().Newest, src.formats.Reads.Known().Newest
+	receiverReads, senderReads := to.formats.Reads.Newest, src.formats.Reads.Newest
 	if e.needs <= receiverReads && to.formats.Needs <= senderReads {
 		return true
 	}

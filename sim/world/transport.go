@@ -116,7 +116,7 @@ func (t *transport) setFormats(f port.Formats) {
 	t.formats = f
 	for _, c := range t.ways.active {
 		i := c.endOf(t.host)
-		local, remoteReads := &c.ends[i], c.ends[1-i].formats.Reads.Known()
+		local, remoteReads := &c.ends[i], c.ends[1-i].formats.Reads
 		if local.transport == t && !local.readClosed && local.peer != nil && links.Readable(f, remoteReads) != nil {
 			t.ways.terminate(c, i)
 		}
@@ -320,7 +320,7 @@ func (t *transport) handleHandshake(n *links.PendingConn[*connection], a *dialAt
 	}
 	a.conn.ends[1].peer = p
 	a.conn.ends[1].formats = t.formats
-	t.applyLinkState(p, p.link.Accepted(t.now(), a.conn.number, g.Duplex()))
+	t.applyLinkState(p, p.link.Accepted(t.now(), a.conn.number))
 }
 
 // handleHandshakeResponse completes or fails a dial.

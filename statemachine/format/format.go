@@ -6,6 +6,8 @@
 // only increases. The leader proposes a format upgrade when every member can read the next version.
 // Members can therefore be upgraded one at a time, and rolled back until the format is upgraded.
 //
+// A build reads the stored data of every version, but serves only from Floor on.
+//
 // A new version needs a constant, a row in table, and a new value of newest (newest.go). HACKING.md
 // lists the other steps.
 package format
@@ -18,8 +20,7 @@ type Version uint8
 // The format versions.
 const (
 	// Batches is the format of detcd 0.1.0. An entry is a batch of requests, or a Raft
-	// configuration change with an initial member in JSON. Its code is in
-	// statemachine/logentry/legacy.go, which can be deleted with this version.
+	// configuration change with an initial member in JSON. Every cluster's first entries have it.
 	Batches Version = 1 + iota
 	// ProposalHeaders gives every proposal a header with its origin, callers, trace and body: a
 	// batch, a membership change or an administrative action. The state holds the format version.
@@ -73,6 +74,9 @@ const StoredValues = BackupLinks
 const (
 	// Oldest is the oldest version that this build reads, and that of a cluster's first entries.
 	Oldest = Batches
+	// Floor is the oldest version in which this build serves. A leader raises an older one at once
+	// (node/request/floor.go).
+	Floor = FileNames
 	// Newest is the newest version that this build reads. The build tag detcd_oldformat lowers it
 	// by one, for manual tests of mixed clusters. Tests and the simulator use
 	// core.Config.KnownFormat.
@@ -125,27 +129,14 @@ const (
 	Archive   = 1 // node/backup/archive: the content of log segments in a bucket
 
 	// Wire and WireOldest are the newest and oldest peer protocol (frames and message kinds) of
-	// this build. Two members use the newest common one. Version 2 added handshake payloads, by
-	// which unknown peers introduce themselves (netio/transport/payload.go). Version 3 uses a
-	// connection in both directions if one member cannot dial the other.
-	Wire       = 3
-	WireOldest = 1
+	// this build. Versions 3 and 4 are encoded alike. The number tells detcd 0.2.0, which is refused,
+	// from a later build that reads the same format versions (links.Handshake.isSupported).
+	Wire       = 4
+	WireOldest = 3
 )
 
-// Range is the versions that a build reads, inclusive. It is zero for a build that reports none;
-// see Known.
+// Range is the versions that a build reads, inclusive.
 type Range struct{ Oldest, Newest Version }
-
-// Known returns r or, if r is zero, the range of detcd 0.1.0, which reports no versions.
-func (r Range) Known() Range {
-	if r.Newest == 0 {
-		return Range{Batches, Batches}
-	}
-	return r
-}
-
-// Reads reports whether v is in the range.
-func (r Range) Reads(v Version) bool { return r.Oldest <= v && v <= r.Newest }
 
 // String returns "format version 2" or "format versions 1 to 2".
 func (r Range) String() string {

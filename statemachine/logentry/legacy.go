@@ -8,9 +8,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// This file implements format version 1, which detcd 0.1.0 reads and writes. Delete it when
-// format.Oldest is 2. Only the version checks in encode.go, decode.go and member.go will then refer
-// to it, and clusters will be bootstrapped with proposals.
+// This file implements format version 1, that of detcd 0.1.0. Every cluster still begins with it:
+// the entries that add its initial members are written before any format upgrade.
 //
 // The payload of a normal entry is a batch, without callers or a trace:
 //

@@ -2,8 +2,6 @@ package runbook_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,26 +10,8 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-const (
-	// previousFormat is the newest data format of processtest.PreviousRelease.
-	previousFormat = 14
-	// lastWithFormat13 is release 0.2.0.
-	lastWithFormat13 = "126c0001"
-)
-
-// olderDetcd returns a directory with the server that DETCD_E2E_OLD names, or else with a build
-// that lacks the newest data format.
-func olderDetcd(t *testing.T) string {
-	old := os.Getenv("DETCD_E2E_OLD")
-	if old == "" {
-		return runbook.Programs(t, processtest.OldFormat, "detcd")
-	}
-	dir := t.TempDir()
-	if err := os.Symlink(old, filepath.Join(dir, "detcd")); err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
+// previousFormat is the newest data format of processtest.PreviousRelease.
+const previousFormat = 14
 
 func usesNewestFormat(m *runbook.Machine) bool {
 	metric := m.Sh("curl -sSf --cacert $ETCDCTL_CACERT --cert $ETCDCTL_CERT --key $ETCDCTL_KEY " +
@@ -44,36 +24,68 @@ func usesNewestFormat(m *runbook.Machine) bool {
 func TestRollingUpgrade(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	rollingUpgrade(t, olderDetcd(t), true, false)
+	rollingUpgrade(t, runbook.Programs(t, processtest.OldFormat, "detcd", "detcdutl"), true)
 }
 
 func TestRollingUpgrade_FromThePreviousRelease(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
 	previous := runbook.Programs(t, processtest.PreviousRelease, "detcd", "detcdutl")
-	rollingUpgrade(t, previous, previousFormat < format.Newest, true)
+	rollingUpgrade(t, previous, previousFormat < format.Newest)
 }
 
-// The previous release may have this build's format, so this test keeps a real format upgrade.
-func TestRollingUpgrade_FromAnOlderFormat(t *testing.T) {
+// An old cluster refuses a rolling upgrade. Its operator then stops all members, as the log says.
+func TestUpgrade_FromAnOldRelease(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	rollingUpgrade(t, runbook.Programs(t, lastWithFormat13, "detcd", "detcdutl"), true, true)
+	for name, commit := range map[string]processtest.Version{
+		"0.2.0": "126c0001", "format 12": "9bb790f",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := runbook.Programs(t, commit, "detcd")
+			runbook.Run(t, func(s *runbook.Site) { upgradeAllAtOnce(s, old) })
+		})
+	}
 }
 
-// rollingUpgrade starts with the programs in the directory old. Backups need its detcdutl.
-func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
+func upgradeAllAtOnce(s *runbook.Site, old string) {
+	const steps = "upgrading.md#from-020-or-older"
+	s.Install(old)
+	c, m := bootstrapDetcd(s)
+	m[0].Sh("detcdctl downgrade enable 3.6")
+	m[2].Install(s.Detcd())
+	m[2].Sh("systemctl stop detcd && systemctl start --no-block detcd")
+	awaitLogged(s, c[2], steps)
+	s.Writer.Await(20) // these writes miss the upgraded member
+
+	up := s.Open(steps)
+	up.Step(1).On(m...)
+	up.Step(2).Do(func() { s.Install(s.Detcd()) })
+	up.Step(3).On(m...)
+	up.Step(4).On(m...)
+	awaitNewestFormat(s, m)
+	repairWiped(s, c[1]) // from format 12, it has no disk id
+}
+
+func awaitNewestFormat(s *runbook.Site, machines []*runbook.Machine) {
+	for _, m := range machines {
+		s.Eventually("raise the format", func() error {
+			if !usesNewestFormat(m) {
+				return fmt.Errorf("%s uses the old one", m.Name)
+			}
+			return nil
+		})
+	}
+}
+
+// rollingUpgrade starts with the programs in the directory old.
+func rollingUpgrade(t *testing.T, old string, raisesFormat bool) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		s.Install(old)
-		var settings []string
-		if backups {
-			startBucket(s)
-			settings = []string{"ETCD_BACKUP_TO=s3://backups/prod"}
-		}
-		c, m := bootstrapDetcd(s, settings...)
-		if backups {
-			awaitUpload(s) // the first one comes seconds after the bootstrap
-		}
+		startBucket(s)
+		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod")
+		awaitUpload(s) // the first one comes seconds after the bootstrap
 		restart := func(step *runbook.Step, v *runbook.Service) {
 			if interrupted {
 				step.InterruptAfter(1, v.Machine)
@@ -111,11 +123,10 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 			restartAll(up.Step(3))
 		}
 		upgrade()
-		if backups { // the held format keeps the bucket readable for the old tools
-			awaitUpload(s)
-			m[0].Setenv("OLD_TOOLS", old)
-			m[0].Sh("$OLD_TOOLS/detcdutl backup verify s3://backups/prod")
-		}
+		// the held format keeps the bucket readable for the old tools
+		awaitUpload(s)
+		m[0].Setenv("OLD_TOOLS", old)
+		m[0].Sh("$OLD_TOOLS/detcdutl backup verify s3://backups/prod")
 
 		back := s.Open("upgrading.md#roll-back")
 		back.Step(1).Do(func() { s.Install(old) })
@@ -124,20 +135,12 @@ func rollingUpgrade(t *testing.T, old string, raisesFormat, backups bool) {
 
 		upgrade()
 		ifFormatRises(up.Step(4))
-		for _, machine := range m {
-			s.Eventually("raise the format", func() error {
-				if !usesNewestFormat(machine) {
-					return fmt.Errorf("%s uses the old one", machine.Name)
-				}
-				return nil
-			})
-		}
-		if backups { // both builds have extended each other's log
-			verifyBackups(s, m[0])
-			listing := m[0].Sh("detcdutl backup list s3://backups/prod")
-			if strings.Count(listing, " span ") != 1 {
-				s.T.Errorf("want one series without a gap:\n%s", listing)
-			}
+		awaitNewestFormat(s, m)
+		// both builds have extended each other's log
+		verifyBackups(s, m[0])
+		listing := m[0].Sh("detcdutl backup list s3://backups/prod")
+		if strings.Count(listing, " span ") != 1 {
+			s.T.Errorf("want one series without a gap:\n%s", listing)
 		}
 	})
 }

@@ -1,14 +1,11 @@
 package runbook_test
 
 import (
-	"fmt"
 	"testing"
 
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/e2e/runbook"
 )
-
-// lastBeforeDiskIDs is a commit with format 12, which has neither disk nor history ids.
-const lastBeforeDiskIDs = "9bb790f"
 
 // replacement makes a member lose its data, and follows a runbook that replaces it.
 type replacement func(*runbook.Site, *runbook.Service)
@@ -35,11 +32,11 @@ func removeAndAdd(s *runbook.Site, v *runbook.Service) {
 }
 
 // With m1 upgraded and m2 not, m3 is replaced under a leader of each build. Once the format is
-// raised, m2 is replaced too, which has no disk id.
+// raised, m2 is replaced too.
 func TestRollingUpgrade_WithAReplacedMember(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	old := runbook.Programs(t, lastBeforeDiskIDs, "detcd")
+	old := runbook.Programs(t, processtest.OldFormat, "detcd")
 	for name, replace := range map[string]replacement{
 		"damaged": repairDamaged, "wiped": repairWiped, "manually": removeAndAdd,
 	} {
@@ -88,13 +85,6 @@ func upgradeAndReplace(s *runbook.Site, old string, staysOld bool, replace repla
 	up.Step(3).On(m[2])
 	up.Step(3).On(m[1])
 	up.Step(4).On(m[0])
-	for _, machine := range m {
-		s.Eventually("raise the format", func() error {
-			if !usesNewestFormat(machine) {
-				return fmt.Errorf("%s uses the old one", machine.Name)
-			}
-			return nil
-		})
-	}
+	awaitNewestFormat(s, m)
 	replaceChecked(c[1])
 }

@@ -32,11 +32,7 @@ func allProblems(a *inspectpb.ActivityResponse) []*inspectpb.Problem {
 	all := slices.Clone(a.GetProblems())
 	for _, peer := range a.GetOthers() {
 		name := (&diagnosis{members: a.GetMembers()}).memberName(peer.GetMember())
-		problems := peer.GetProblems()
-		if peer.GetHealth() == "" { // an older build
-			problems = peer.GetDetails().GetCertificateProblems()
-		}
-		for _, p := range problems {
+		for _, p := range peer.GetProblems() {
 			text := name + " reports: " + p.GetText()
 			same := func(own *inspectpb.Problem) bool { return own.GetText() == p.GetText() }
 			if rest, found := strings.CutPrefix(p.GetText(), "This member"); found {

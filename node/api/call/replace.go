@@ -12,7 +12,6 @@ import (
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -22,14 +21,6 @@ type Replacement struct {
 	Old port.MemberID
 	// PeerURLs are the new member's, usually the same as the old one's.
 	PeerURLs []string
-	// IsRetry marks a retry after an unknown outcome. Without it, a missing member counts as
-	// deliberately removed, and is not replaced.
-	IsRetry bool
-	// Strict is Limits.StrictReconfig.
-	Strict bool
-	// Recorded requests the repair of data format 13, which the replicated state records. It needs
-	// no IsRetry. The fields below belong to it.
-	Recorded bool
 	// HasData reports that the old member's disk may hold entries of the history History.
 	HasData bool
 	History uint64
@@ -37,13 +28,6 @@ type Replacement struct {
 
 // ErrOtherClusterHistory refuses to replace a member whose data the cluster does not have.
 var ErrOtherClusterHistory = errors.New("this member's data and the cluster's are of different histories")
-
-// ErrNoRepairRecords refuses Replacement.Recorded in a cluster before data format 13.
-var ErrNoRepairRecords = errors.New("the cluster's format version does not record repairs")
-
-// ErrNoMemberRemoved ends the text of a refusal that has certainly changed nothing. A retry after it does
-// not count for Replacement.IsRetry.
-var ErrNoMemberRemoved = errors.New("no member was removed")
 
 // ErrRemovedBefore refuses to replace a member that was deliberately removed from its cluster.
 var ErrRemovedBefore = errors.New("this member was removed from its cluster before its data was found to be lost")
@@ -55,24 +39,16 @@ var ErrRemovedBefore = errors.New("this member was removed from its cluster befo
 func Replace(m Replica, r Replacement, done func(error)) {
 	m.Linearize(core.Priority{Urgent: true, Local: true}, func(v *statemachine.View, err error) {
 		if err != nil {
-			done(fmt.Errorf("%w; %w", err, ErrNoMemberRemoved))
+			done(err)
 			return
 		}
-		defer v.Release()
-		remains := identity.DiskContents{
-			HasData: r.HasData || !r.Recorded, // an older build has no history id
-			History: identity.HistoryID(r.History),
-		}
-		switch {
-		case !identity.MayReplace(identity.HistoryID(m.Status().HistoryID), remains):
+		v.Release()
+		remains := identity.DiskContents{HasData: r.HasData, History: identity.HistoryID(r.History)}
+		if !identity.MayReplace(identity.HistoryID(m.Status().HistoryID), remains) {
 			done(ErrOtherClusterHistory)
-		case !r.Recorded:
-			r.removeAndAdd(m, v, done)
-		case v.Format() < format.Admission:
-			done(ErrNoRepairRecords)
-		default:
-			r.replace(m, done)
+			return
 		}
+		r.replace(m, done)
 	})
 }
 

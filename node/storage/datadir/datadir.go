@@ -21,11 +21,11 @@
 //	WALDIR/              the WAL, if the operator has put it there
 //
 // In the legacy layout of earlier builds, FORMAT and the metadata files are only beside member/.
-// layout.go explains how long a directory keeps it.
+// Dir.Upgrade converts it.
 //
 // A stopped member's WAL may be moved. FORMAT records its last location for error messages.
 //
-// Concurrency: a Dir is not safe for concurrent use, except for Notes and Beside.
+// Concurrency: a Dir is not safe for concurrent use, except that it is only read after Opened.
 package datadir
 
 import (
@@ -33,7 +33,6 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/detcd/detcd/internal/interleave/atomic"
 	"github.com/detcd/detcd/internal/shellword"
 )
 
@@ -77,10 +76,10 @@ type Options struct {
 type Dir struct {
 	files        files
 	path         string
-	walPath      string      // the directory of the WAL segments
-	walDir       string      // Options.WALDir
-	legacyLayout atomic.Bool // the metadata files are beside member/
-	isNew        bool        // no member has used the directory
+	walPath      string // the directory of the WAL segments
+	walDir       string // Options.WALDir
+	legacyLayout bool   // the metadata files are beside member/
+	isNew        bool   // no member has used the directory
 	// stored is the current content of FORMAT, and wanted the content that Opened writes.
 	stored, wanted formatFile
 }
@@ -107,7 +106,7 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 		return nil, err
 	}
 	d := &Dir{files: fsys, path: path, walPath: walPath, walDir: o.WALDir, isNew: l.isNew, stored: l.format}
-	d.legacyLayout.Store(l.legacy)
+	d.legacyLayout = l.legacy
 	defer func() {
 		if err != nil {
 			_ = o.Unlock() // the earlier error matters more
@@ -120,14 +119,9 @@ func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	if current, err := fsys.readLayout(path, o.IgnoreOldFiles); err != nil || current != l {
 		return d.reopen(o, err)
 	}
-	d.wanted = formatFile{Number: memberDirFormat, WAL: walInside, Recorded: true, HasRun: true}
-	if l.legacy {
-		d.wanted.Number = legacyFormat
-	} else if l.format.Number == renamedFilesFormat || fsys.containsMatch(walPath, isSegment) {
-		d.wanted.Number = renamedFilesFormat
-		if !l.hasFormat { // FORMAT was lost
-			d.stored.Number = renamedFilesFormat
-		}
+	d.wanted = formatFile{Number: renamedFilesFormat, WAL: walInside, Recorded: true, HasRun: true}
+	if !l.legacy && !l.hasFormat && fsys.containsMatch(walPath, isSegment) { // FORMAT was lost
+		d.stored.Number = renamedFilesFormat
 	}
 	if o.WALDir != "" {
 		d.wanted.WAL = walOutside
@@ -184,7 +178,7 @@ func (d *Dir) SnapshotPath() string { return filepath.Join(d.memberDir(), Snapsh
 
 // Notes returns the directory of the member's metadata files.
 func (d *Dir) Notes() string {
-	if d.legacyLayout.Load() {
+	if d.legacyLayout {
 		return d.path
 	}
 	return d.memberDir()
@@ -197,7 +191,7 @@ func (d *Dir) Existed() bool { return !d.isNew }
 func (d *Dir) LogInside() bool { return d.wanted.WAL == walInside }
 
 // HasLegacyLayout reports whether the directory has the legacy layout, with metadata files beside member/.
-func (d *Dir) HasLegacyLayout() bool { return d.legacyLayout.Load() }
+func (d *Dir) HasLegacyLayout() bool { return d.legacyLayout }
 
 // ensureFormatFiles writes a missing FORMAT, and updates the files beside member/. If FORMAT was
 // lost and the WAL's location is unknown, that is left to Opened.
@@ -205,8 +199,8 @@ func (d *Dir) ensureFormatFiles(l layout) error {
 	if d.stored.WAL == "" {
 		return nil
 	}
-	// A process that was killed in RaiseFormat may have left a FORMAT that is not durable yet.
-	if !l.hasFormat || d.FormatRaised() && !l.topLevelCurrent {
+	// A process that was killed in Upgrade may have left a FORMAT that is not durable yet.
+	if !l.hasFormat || d.stored.Number == renamedFilesFormat && !l.topLevelCurrent {
 		if err := d.files.writeFormat(d.Notes(), d.stored); err != nil {
 			return err
 		}
@@ -220,22 +214,20 @@ func (d *Dir) ensureFormatFiles(l layout) error {
 // Opened records in FORMAT that a member has run here, and where its WAL is. Call it once the WAL
 // is known to be this member's, and before anything is acknowledged.
 func (d *Dir) Opened() error {
-	if d.FormatRaised() { // the WAL may have been moved
-		if err := d.markWALDir(); err != nil {
-			return err
-		}
-	}
-	if d.stored == d.wanted {
-		return nil
-	}
-	if err := d.files.writeFormat(d.Notes(), d.wanted); err != nil {
+	if err := d.Upgrade(); err != nil || d.stored == d.wanted {
 		return err
 	}
-	d.stored = d.wanted
-	if !d.HasLegacyLayout() {
-		return d.resetTopLevel(d.wanted)
+	return d.store(d.wanted)
+}
+
+// store writes both copies of FORMAT. The one in member/ commits the change.
+func (d *Dir) store(f formatFile) error {
+	if err := d.files.writeFormat(d.memberDir(), f); err != nil {
+		return err
 	}
-	return nil
+	d.stored = f
+	d.legacyLayout = false
+	return d.resetTopLevel(f)
 }
 
 // LastWALLocation describes where the WAL was when the member last ran.

@@ -16,7 +16,7 @@ import (
 //	DIR/member/exchange/wal/   the new WAL
 //	WALDIR/exchange/           the new WAL, with --wal-dir
 //
-// In the legacy layout exchange/ is beside member/, so that earlier builds can finish it too.
+// An earlier build may have left exchange/ beside member/, in the legacy layout.
 const (
 	exchangeName = "exchange"
 	readyName    = "READY"
@@ -57,7 +57,10 @@ type Staging struct{ Notes, Log, Snapshots string }
 // Staging returns empty staging directories, and removes the leftovers of an unfinished attempt.
 // hasRun is the value of Dir.HasRun for the new data.
 func (d *Dir) Staging(hasRun bool) (*Staging, error) {
-	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, legacyLayout: d.HasLegacyLayout()}
+	if err := d.Upgrade(); err != nil { // the new files have the new names
+		return nil, err
+	}
+	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir}
 	walPath, _ := e.walPaths()
 	for _, dir := range []string{e.path(""), walPath} {
 		if err := d.files.RemoveAll(dir); err != nil {
@@ -81,7 +84,7 @@ func (d *Dir) Staging(hasRun bool) (*Staging, error) {
 // old data to directories called backupName, one in the data directory and one in --wal-dir, and
 // returns them. A name that is taken gets a number. The caller must then close the directory.
 func (d *Dir) Exchange(backupName string) ([]string, error) {
-	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, backupName: backupName, legacyLayout: d.HasLegacyLayout()}
+	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir, backupName: backupName}
 	for n := 2; e.backupExists(); n++ { // an interrupted repair reuses its name
 		e.backupName = fmt.Sprintf("%s-%d", backupName, n)
 	}

@@ -93,32 +93,30 @@ func (fsys files) writeFormat(dir string, f formatFile) error {
 	return WriteNote(fsys, filepath.Join(dir, FormatName), f.text())
 }
 
-// FormatRaised reports whether files may have their new names: see RaiseFormat.
-func (d *Dir) FormatRaised() bool { return d.wanted.Number == renamedFilesFormat }
-
-// RaiseFormat durably makes builds before data format 13 refuse the directory. It must succeed
-// before the first file gets a new name. It fails in the legacy layout: see Gather.
-func (d *Dir) RaiseFormat() error {
-	if d.HasLegacyLayout() {
-		return fmt.Errorf("the metadata files in %s have not been moved into %s yet",
-			d.path, MemberName)
-	}
-	raised := d.stored
-	raised.Number = renamedFilesFormat
-	if raised == d.stored {
-		return nil
-	}
-	if err := d.markWALDir(); err != nil {
+// Upgrade converts the directory of an earlier build, and durably makes builds before data format 13
+// refuse it. It must succeed before the first file gets a new name, as they would overlook that
+// file. Call it only once the data is known to be usable or about to be replaced, so that a refused
+// start leaves the directory to the build that wrote it.
+func (d *Dir) Upgrade() error {
+	if err := d.markWALDir(); err != nil { // in every start, as the WAL may have been moved
 		return err
 	}
-	for _, dir := range []string{d.memberDir(), d.path} {
-		if err := d.files.writeFormat(dir, raised); err != nil {
+	if d.stored.Number == renamedFilesFormat && d.stored.WAL != "" {
+		return nil
+	}
+	upgraded := d.stored
+	if !upgraded.Recorded || upgraded.WAL == "" {
+		upgraded = d.wanted
+		upgraded.HasRun = d.stored.HasRun ||
+			d.files.Exists(filepath.Join(d.Notes(), legacyMetadataNames[0])) // see readLayout
+	}
+	upgraded.Number = renamedFilesFormat
+	if d.legacyLayout {
+		if err := d.copyMetadata(); err != nil {
 			return err
 		}
 	}
-	d.stored.Number = renamedFilesFormat
-	d.wanted.Number = renamedFilesFormat
-	return nil
+	return d.store(upgraded)
 }
 
 // A --wal-dir has no FORMAT. If the data directory is gone or not mounted, an older build would

@@ -17,8 +17,8 @@ import (
 //	WALDIR/detcd.wal    etcd removes a --wal-dir without *.wal files. Otherwise it reads them,
 //	                    and exits as this is not its WAL.
 //
-// Builds up to format.Authors take any member/snap/db for etcd's. While a rollback to them is
-// possible, the guard is the file member/snap itself: etcd cannot create that directory, and exits.
+// Builds up to format.Authors take any member/snap/db for etcd's. In their directories the guard is
+// the file member/snap itself, until MoveGuard: etcd cannot create that directory, and exits.
 
 const (
 	snapName     = "snap"
@@ -78,8 +78,7 @@ func (fsys files) createGuardDir(snap string, install func(from, to string) erro
 // GuardIsOld reports whether the guard is at the location of earlier builds.
 func (d *Dir) GuardIsOld() bool { return !d.files.isDir(filepath.Join(d.memberDir(), snapName)) }
 
-// MoveGuard atomically moves the guard to member/snap/db. Earlier builds then refuse the directory,
-// so call it only once a rollback is impossible.
+// MoveGuard atomically moves the guard to member/snap/db. Earlier builds then refuse the directory.
 func (d *Dir) MoveGuard() error {
 	if !d.GuardIsOld() {
 		return nil

@@ -10,10 +10,9 @@ import (
 	"strings"
 )
 
-// A directory that an earlier build has used keeps its metadata files beside member/, to allow a
-// rollback. Gather moves them into member/ once the cluster's format version is too new for that
-// build. It writes copies, then member/FORMAT, and only then removes the originals. So one set is
-// complete after any crash: the old one, until member/FORMAT exists.
+// The earliest builds kept the metadata files beside member/. Dir.Upgrade writes copies, then
+// member/FORMAT, and only then removes the originals. So one set is complete after any crash: the
+// old one, until member/FORMAT exists.
 
 // layout is the result of readLayout.
 type layout struct {
@@ -136,14 +135,10 @@ func (d *Dir) resetTopLevel(f formatFile) error {
 	return nil
 }
 
-// MigrateMetadata moves an earlier build's metadata files into member/. That build then refuses the
-// directory, so call it only once a rollback is impossible. The files must not be used
-// concurrently.
-func (d *Dir) MigrateMetadata() error {
-	if !d.HasLegacyLayout() {
-		return nil
-	}
-	for _, name := range legacyMetadataNames {
+// copyMetadata copies the metadata files of the legacy layout into member/. IDENTITY is last: where
+// FORMAT was lost, it shows that the copies are complete.
+func (d *Dir) copyMetadata() error {
+	for _, name := range slices.Backward(legacyMetadataNames) {
 		text, err := d.files.Read(filepath.Join(d.path, name))
 		to := filepath.Join(d.memberDir(), name)
 		switch {
@@ -159,16 +154,7 @@ func (d *Dir) MigrateMetadata() error {
 			return fmt.Errorf("move %s to %s: %w", filepath.Join(d.path, name), to, err)
 		}
 	}
-	format := d.stored
-	format.Number = memberDirFormat
-	format.Recorded = true
-	if err := d.files.writeFormat(d.memberDir(), format); err != nil {
-		return err
-	}
-	d.stored = format
-	d.wanted = format
-	d.legacyLayout.Store(false)
-	return d.resetTopLevel(format)
+	return nil
 }
 
 // CheckMemberDir returns an error if path is not a member's data directory.

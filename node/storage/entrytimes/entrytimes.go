@@ -123,18 +123,9 @@ func fileIndexes(d port.Disk) (indexes []uint64, err error) {
 	return slices.Compact(indexes), nil
 }
 
-// Append durably appends marks to the file for a snapshot index, and creates it if necessary. A new
-// file gets the name that builds before format.FileNames read.
+// Append durably appends marks to the file for a snapshot index, and creates it if necessary.
 func Append(d port.Disk, snapshotIndex uint64, marks []Mark) error {
-	return appendMarks(d, snapshotIndex, oldFileName(snapshotIndex), marks)
-}
-
-// AppendRenamed is Note for a directory whose files have their new names.
-func AppendRenamed(d port.Disk, snapshotIndex uint64, marks []Mark) error {
-	return appendMarks(d, snapshotIndex, fileName(snapshotIndex), marks)
-}
-
-func appendMarks(d port.Disk, snapshotIndex uint64, file string, marks []Mark) error {
+	file := fileName(snapshotIndex)
 	var buf []byte
 	for _, m := range marks {
 		buf = m.append(buf)

@@ -108,11 +108,15 @@ func TestRename_SurvivesACrashAtEveryStep(t *testing.T) {
 				t.Fatalf("step %d: %v", step, err)
 			}
 		}
+		for _, index := range []uint64{0, 16} {
+			must(d.Rename(fileName(index), oldFileName(index)))
+		}
+		must(d.SyncDir())
 		crashed = d.CrashAt(step, 0, func() { must(Rename(d)) })
 		for seed := range uint64(10) {
 			left := d.AfterPowerLoss(seed)
-			must(AppendRenamed(left, 16, want[2:3]))
-			must(AppendRenamed(left, 32, want[3:]))
+			must(Append(left, 16, want[2:3]))
+			must(Append(left, 32, want[3:]))
 			if got, err := Read(left); err != nil || !equal(got, want) {
 				t.Fatalf("step %d: marks %v, error %v", step, got, err)
 			}

@@ -29,7 +29,6 @@ func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal
 		Fits:         fits,
 		ReadBytes:    int64(config.Limits.LogReadBytes),
 		ScanBytes:    int64(config.Limits.LogScanBytes),
-		NewNames:     config.NewFileNames,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)

@@ -87,11 +87,6 @@ func (l *Log) ReclaimSpace(wanted func() int64, done func()) {
 // Rotate starts a new segment, if the disk has space for it.
 func (l *Log) Rotate(done func()) { l.runOnWAL("start a new WAL segment", l.wal.Rotate, done) }
 
-// RenameSegments gives the segments the names of the current directory format.
-func (l *Log) RenameSegments(done func()) {
-	l.runOnWAL("rename the WAL segments", l.wal.Rename, done)
-}
-
 // runOnWAL runs work on the WAL lane, and then done on the event loop. An error halts the member.
 func (l *Log) runOnWAL(op string, work func() error, done func()) {
 	var err error

@@ -13,9 +13,8 @@
 // acknowledged. So a receiver that gets a later chunk of an unknown stream has lost the beginning,
 // and rejects the stream.
 //
-// The first chunk also states whether the stream is compressed. Every build that knows
-// format.ValueFiles supports that. A stream is compressed only if its sender may have value files,
-// so the flag also permits the receiver to have them.
+// The first chunk also states whether the stream is compressed. That is so only if its sender may
+// have value files, so the flag also permits the receiver to have them.
 //
 // From format.StoredValues on, values travel as they are stored. A receiver that cannot use such a
 // stream asks for one with complete values.

@@ -137,7 +137,7 @@ type Snapshot struct {
 	// State is read on the lane. It is closed exactly once, in a turn, however the transfer ends,
 	// and never during a read.
 	State State
-	// Compress means that the follower supports compression, and may have value files
+	// Compress means that the stream is compressed, and that the follower may have value files
 	// (Offer.AllowValueFiles).
 	Compress bool
 	// Stored means that State may contain values in their stored form.

@@ -28,7 +28,7 @@ type chunk struct {
 
 const chunkHeaderBytes = 1 + 8 + 4 + 1 + 4
 
-// Flags of a chunk. Builds without format.ValueFiles know only flagLast.
+// Flags of a chunk.
 const (
 	flagLast byte = 1 << iota
 	flagCompressed
@@ -92,12 +92,6 @@ func decodeChunk(b []byte) (chunk, error) {
 func Stream(payload []byte) (uint64, error) {
 	c, err := decodeChunk(payload)
 	return c.stream, err
-}
-
-// Compressed reports whether a chunk is the first of a compressed stream, for tests and traces.
-func Compressed(payload []byte) (bool, error) {
-	c, err := decodeChunk(payload)
-	return c.compressed, err
 }
 
 // ackState is the status of a stream at its receiver.

@@ -102,9 +102,8 @@ func (f *Opened) Begin() (*Log, error) {
 	l.publishSpans()
 
 	err := l.repair(re, f.temps)
-	renamed := slices.ContainsFunc(l.segments, func(s segment) bool { return s.newName })
-	if err == nil && (f.options.NewNames || renamed) {
-		err = l.Rename()
+	if err == nil {
+		err = l.renameSegments()
 	}
 	if err == nil {
 		err = l.startIncarnation()

@@ -9,33 +9,15 @@ import (
 
 // Before format.FileNames, segments were called *.log, and log cleanup jobs destroyed them. Readers
 // accept any mix of both names, so a crash may interrupt the renaming anywhere. Older builds don't
-// see the new names: the caller must first make them refuse the directory
-// (datadir.Dir.RaiseFormat).
+// see the new names: the caller of Begin must first make them refuse the directory
+// (datadir.Dir.Upgrade).
 
-// Rename gives all segments their new names, durably. Later segments are created with such names.
-func (l *Log) Rename() error {
-	if l.err != nil {
-		return l.err
-	}
-	l.newNames = true
-	l.err = rename(l.disk, l.segments)
-	l.publishSpans()
-	return l.err
-}
-
-// Rename is Log.Rename for a WAL that is not open.
-func Rename(d port.Disk) error {
-	segments, _, err := listSegments(d)
-	if err != nil {
-		return err
-	}
-	return rename(d, segments)
-}
-
-func rename(d port.Disk, segments []segment) error {
-	changed := false
-	for i := range segments {
-		s := &segments[i]
+// renameSegments gives all segments their new names, durably.
+func (l *Log) renameSegments() error {
+	defer l.publishSpans()
+	d, changed := l.disk, false
+	for i := range l.segments {
+		s := &l.segments[i]
 		if s.newName {
 			continue
 		}

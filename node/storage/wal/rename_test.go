@@ -12,14 +12,20 @@ import (
 
 const oldEntries = 20
 
-// withOldNames returns an open WAL of several segments.
-func withOldNames(t *testing.T) (*world.Disk, *Log) {
+// withOldNames returns a closed WAL of several segments, and its watermark.
+func withOldNames(t *testing.T) (*world.Disk, Watermark) {
 	d := world.NewDisk()
 	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 	for _, e := range entries(1, oldEntries, 1, strings.Repeat("x", 700)) {
 		must(t, l.Write(Batch{Entries: []*raftpb.Entry{e}, HardState: hard(1, 0, e.GetIndex())}))
 	}
-	return d, l
+	watermark := l.Watermark()
+	must(t, l.Close())
+	for seq := uint64(1); seq <= watermark.Seq; seq++ {
+		must(t, d.Rename(segmentName(seq), fileName(seq, false)))
+	}
+	must(t, d.SyncDir())
+	return d, watermark
 }
 
 func expectNewNames(t *testing.T, d *world.Disk) {
@@ -32,16 +38,16 @@ func expectNewNames(t *testing.T, d *world.Disk) {
 
 func TestRename_SurvivesACrashAtEveryStep(t *testing.T) {
 	for step, crashed := 1, true; crashed; step++ {
-		d, l := withOldNames(t)
+		d, watermark := withOldNames(t)
 		_, want := mustOpen(t, d.Clone(), Options{SegmentBytes: 4096})
-		watermark := l.Watermark()
-		crashed = d.CrashAt(step, 0, func() { must(t, l.Rename()) })
+		crashed = d.CrashAt(step, 0, func() { mustOpen(t, d, Options{SegmentBytes: 4096}) })
 		for seed := range uint64(20) {
 			left := d.AfterPowerLoss(seed)
 			if !crashed {
 				expectNewNames(t, left)
 			}
-			l, got := mustOpen(t, left, Options{SegmentBytes: 4096, Watermark: &watermark, NewNames: true})
+			l, got := mustOpen(t, left, Options{SegmentBytes: 4096, Watermark: &watermark})
+			got.Incarnation = want.Incarnation // the interrupted start may have begun one
 			if show(got) != show(want) {
 				t.Fatalf("step %d, seed %d: recovered %.200s", step, seed, show(got))
 			}
@@ -52,25 +58,25 @@ func TestRename_SurvivesACrashAtEveryStep(t *testing.T) {
 }
 
 func TestRename_DoesNotDisturbAReader(t *testing.T) {
-	d, l := withOldNames(t)
+	d, _ := withOldNames(t)
 	read := 0
+	var l *Log
 	must(t, Replay(d, 0, func(*raftpb.Entry) error {
-		read++
-		return l.Rename()
+		if read++; l == nil {
+			l, _ = mustOpen(t, d, Options{SegmentBytes: 4096})
+		}
+		return nil
 	}))
 	if read != oldEntries {
 		t.Errorf("read %d entries", read)
-	}
-	if _, _, gone := l.NextSegment(segmentName(1)); gone {
-		t.Error("damage that was found under the old name counts as removed")
 	}
 }
 
 func TestOpen_RefusesASegmentWithBothNames(t *testing.T) {
 	d, _ := withOldNames(t)
-	d.Put(fileName(2, true), d.Content(segmentName(2)))
+	d.Put(fileName(2, true), d.Content(fileName(2, false)))
 	before := d.Digest()
-	_, _, err := Open(d, testID, Options{NewNames: true})
+	_, _, err := Open(d, testID, Options{})
 	if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "two copies") {
 		t.Errorf("error %v", err)
 	}

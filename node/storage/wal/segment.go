@@ -82,8 +82,6 @@ type header struct {
 	// size is the file size. firstBatchBytes is the size of the first batch, if that is large (see
 	// largeBatchDivisor). Both are 0 in segments of detcd 0.1.0.
 	size, firstBatchBytes int64
-	// newName selects the name of the segment to create. It is not encoded.
-	newName bool
 }
 
 func (h *header) append(b []byte) []byte {
@@ -171,7 +169,7 @@ func commitSegment(d port.Disk, f port.File, h *header, chain uint32, batch uint
 		err = fmt.Errorf("wal: write %s: %w", temp, err)
 	} else if err = f.Sync(); err != nil {
 		err = fmt.Errorf("wal: sync %s: %w", temp, err)
-	} else if err = d.Rename(temp, fileName(h.seq, h.newName)); err != nil {
+	} else if err = d.Rename(temp, fileName(h.seq, true)); err != nil {
 		err = fmt.Errorf("wal: rename %s: %w", temp, err)
 	} else if err = d.SyncDir(); err != nil {
 		err = fmt.Errorf("wal: sync directory: %w", err)
@@ -194,7 +192,7 @@ const legacySegmentBytes = 64 << 20
 
 // rotate starts a new segment with space for batchSize bytes, under the given incarnation.
 func (l *Log) rotate(batchSize int64, incarnation uint64) error {
-	h := header{id: l.id, seq: 1, incarnation: incarnation, state: l.state, newName: l.newNames}
+	h := header{id: l.id, seq: 1, incarnation: incarnation, state: l.state}
 	if len(l.segments) > 0 {
 		h.seq = l.seq() + 1
 	}
@@ -229,7 +227,7 @@ func (l *Log) rotate(batchSize int64, incarnation uint64) error {
 	l.settled = true
 	l.syncedEnd = next
 	l.segments = append(l.segments, segment{seq: h.seq, size: h.size, prevIndex: h.state.last, prevTerm: h.state.lastTerm,
-		newName: h.newName})
+		newName: true})
 	l.diskBytes.Add(h.size)
 	l.segmentCount.Add(1)
 	l.publishSpans()

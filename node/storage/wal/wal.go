@@ -109,8 +109,6 @@ type Options struct {
 	// Fits, if not nil, is called repeatedly with the size of the retained entries. Its error stops
 	// the reading, unless a snapshot covers these entries.
 	Fits func(bytes int64) error
-	// NewNames makes Begin call Log.Rename before it writes. So does a segment with a new name.
-	NewNames bool
 }
 
 // Log is an open WAL. It has one caller at a time, except for the counters, which any goroutine may
@@ -129,7 +127,6 @@ type Log struct {
 	offset    int64     // offset of the next record in file
 	syncedEnd int64     // end of the last complete batch, or of the header
 	segments  []segment // ascending; the last is file's
-	newNames  bool      // see Rename
 
 	state     state
 	enc       encoder

@@ -15,8 +15,7 @@ import (
 
 var testID = Identity{Cluster: 0xc1, Member: 0xa1}
 
-// segmentName is the name of a segment without Options.NewNames.
-func segmentName(seq uint64) string { return fileName(seq, false) }
+func segmentName(seq uint64) string { return fileName(seq, true) }
 
 func entry(index, term uint64, data string) *raftpb.Entry {
 	e := &raftpb.Entry{Index: &index, Term: &term, Type: raftpb.EntryNormal.Enum()}

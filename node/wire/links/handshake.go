@@ -13,10 +13,6 @@ import (
 const (
 	Protocol       = format.Wire
 	ProtocolOldest = format.WireOldest
-	// payloadVersion added URLsRequested and MemberListRequest, which need a payload after the handshake.
-	payloadVersion = 2
-	// DuplexVersion added messages in both directions on one connection.
-	DuplexVersion = 3
 )
 
 // Verdict is the status code of a handshake.
@@ -33,7 +29,7 @@ const (
 	UnknownMember
 	// RemovedMember: the dialer was removed from the cluster.
 	RemovedMember
-	// WrongVersion: there is no common protocol version.
+	// WrongVersion: one of the builds is too old to talk to the other.
 	WrongVersion
 	// WrongFormat: the dialer cannot read the format version that the listener may send.
 	WrongFormat
@@ -59,7 +55,7 @@ func (v Verdict) String() string {
 	case RemovedMember:
 		return "removed from the cluster"
 	case WrongVersion:
-		return "no common peer protocol version"
+		return "the two builds share no peer protocol; " + protocolHint
 	case WrongFormat:
 		return "its build does not support the cluster's format version; " + upgradeHint
 	case URLsRequested:
@@ -72,7 +68,11 @@ func (v Verdict) String() string {
 	return fmt.Sprintf("verdict %d", uint8(v))
 }
 
-const upgradeHint = "a newer build of detcd is needed there"
+const (
+	upgradeHint  = "a newer build of detcd is needed there"
+	protocolHint = "upgrade the older one. From 0.2.0 or older, stop all members first, or " +
+		"upgrade them to 0.4.0 (see docs/upgrading.md#from-020-or-older)"
+)
 
 // Refuses reports whether the dialer is rejected as a member.
 func (v Verdict) Refuses() bool { return v != Accepted && v != URLsRequested }
@@ -96,13 +96,18 @@ func (g Handshake) hasCommonVersion() bool {
 	return g.Oldest <= Protocol && g.Version >= ProtocolOldest
 }
 
-// Duplex reports whether messages may flow both ways on the connection. Before DuplexVersion, only
-// the dialer sends them.
-func (g Handshake) Duplex() bool { return min(g.Version, Protocol) >= DuplexVersion }
+// isSupported is hasCommonVersion for a member's handshake, which has its format versions. It also
+// excludes detcd 0.2.0. That has the protocol version of 0.3.0, but lacks parts of the health
+// reports.
+func (g Handshake) isSupported() bool {
+	const protocolOf030, formatOf030 = 3, format.BackupLinks
+	return g.hasCommonVersion() &&
+		(g.Version > protocolOf030 || g.Formats.Reads.Newest >= formatOf030)
+}
 
 // isMemberListRequest reports whether the handshake is an anonymous request for the member list.
 func (g Handshake) isMemberListRequest() bool {
-	return g.Cluster == 0 && g.From == 0 && g.To == 0 && g.Version >= payloadVersion
+	return g.Cluster == 0 && g.From == 0 && g.To == 0
 }
 
 // Self is a member's identity in handshakes, and the services that it offers to non-members.
@@ -156,11 +161,10 @@ func (s Self) CheckResponse(peer port.MemberID, g Handshake, f port.Formats) (kn
 		return known, newRefusal(OtherMember, "member %x of cluster %x responded instead of the "+
 			"expected peer",
 			uint64(g.From), g.Cluster)
-	case !g.hasCommonVersion():
-		return known, newRefusal(Rejected, "the peer speaks versions %d to %d of the peer protocol",
-			g.Oldest, g.Version)
+	case !g.isSupported():
+		return known, newRefusal(Rejected, "%v", WrongVersion)
 	}
-	if err := Readable(f, g.Formats.Reads.Known()); err != nil {
+	if err := Readable(f, g.Formats.Reads); err != nil {
 		return known, newRefusal(Rejected, "%v", err)
 	}
 	return known, nil

@@ -53,7 +53,7 @@ type Link struct {
 	peer      port.MemberID
 	addresses []address
 	outbound  outboundConn
-	inbound   []inboundConn // newest last
+	inbound   []Conn // newest last
 
 	// dialing is set while a dial to dialURL is in progress.
 	dialing  bool
@@ -80,12 +80,6 @@ type outboundConn struct {
 	conn  Conn
 	url   string
 	since port.Instant
-}
-
-// inboundConn is a connection that the peer dialed.
-type inboundConn struct {
-	conn   Conn
-	duplex bool // the peer accepts messages on it
 }
 
 // New returns a link to the peer at urls. The first dial is due immediately.
@@ -187,13 +181,13 @@ func (l *Link) Failed(now port.Instant, reason Failure) {
 	l.selectSendConn(now)
 }
 
-// Accepted records an inbound connection that has completed its handshake. duplex is set if the
-// peer accepts messages on it. The caller closes the returned connection, if any.
-func (l *Link) Accepted(now port.Instant, c Conn, duplex bool) (redundant Conn) {
+// Accepted records an inbound connection that has completed its handshake. The caller closes the
+// returned connection, if any.
+func (l *Link) Accepted(now port.Instant, c Conn) (redundant Conn) {
 	l.recordReceive(now)
-	l.inbound = append(l.inbound, inboundConn{c, duplex})
+	l.inbound = append(l.inbound, c)
 	if i := len(l.inbound) - maxInboundConns - 1; i >= 0 {
-		redundant = l.inbound[i].conn
+		redundant = l.inbound[i]
 	}
 	l.liveness.wasConnected = true
 	l.dialNow(now) // a peer that dials is usually reachable
@@ -220,7 +214,7 @@ func (l *Link) Closed(now port.Instant, c Conn) {
 		l.lastBorrowedAt = 0
 		l.backOff(now)
 	}
-	l.inbound = slices.DeleteFunc(l.inbound, func(in inboundConn) bool { return in.conn == c })
+	l.inbound = slices.DeleteFunc(l.inbound, func(in Conn) bool { return in == c })
 	if l.sendConn == c {
 		l.sendConn = 0
 	}
@@ -238,12 +232,8 @@ var (
 // selectSendConn selects the connection that carries outgoing messages.
 func (l *Link) selectSendConn(now port.Instant) {
 	conn := l.outbound.conn
-	if conn == 0 && l.mayBorrow() {
-		for _, in := range l.inbound {
-			if in.duplex {
-				conn = in.conn
-			}
-		}
+	if conn == 0 && l.mayBorrow() && len(l.inbound) > 0 {
+		conn = l.inbound[len(l.inbound)-1]
 	}
 	if l.sendConn == 0 {
 		l.sendingSince = now

@@ -38,21 +38,21 @@ func TestLink_SaysThatAProcessHasEnded(t *testing.T) {
 	}{
 		{"its connections end, and it refuses", func(l *Link) {
 			dialled(t, l, 1, 1, 0)
-			l.Accepted(1, 2, true)
+			l.Accepted(1, 2)
 			l.Closed(9*second, 1)
 			l.Closed(9*second, 2)
 			dialled(t, l, 10*second, 0, ConnRefused)
 		}, true},
 		{"it refuses before the end of its own connection is noticed", func(l *Link) {
 			dialled(t, l, 1, 1, 0)
-			l.Accepted(1, 2, true)
+			l.Accepted(1, 2)
 			l.Closed(9*second, 1)
 			dialled(t, l, 9*second+second/10, 0, ConnRefused)
 			l.Closed(9*second+second/5, 2)
 		}, true},
 		{"nobody has ever listened at its address, and its connection is lost", func(l *Link) {
 			dialled(t, l, 1, 0, ConnRefused)
-			l.Accepted(2, 2, true)
+			l.Accepted(2, 2)
 			dialled(t, l, second, 0, ConnRefused)
 			l.Closed(9*second, 2)
 			dialled(t, l, 12*second, 0, ConnRefused)
@@ -97,7 +97,7 @@ func TestLink_SaysThatAProcessHasEnded(t *testing.T) {
 // line that is cut.
 func TestLink_BorrowsUntilItKnowsBetter(t *testing.T) {
 	l := trial("a")
-	l.Accepted(1, 7, true)
+	l.Accepted(1, 7)
 	for _, c := range []struct {
 		why  Failure
 		want Conn

@@ -86,9 +86,11 @@ func (p *Peers) CheckHandshake(g Handshake, f port.Formats) Verdict {
 		return WrongTarget
 	case p.wasRemoved(g.From):
 		return RemovedMember
-	case !known && (!p.initialized || g.Version < payloadVersion):
+	case !g.isSupported():
+		return WrongVersion
+	case !known && !p.initialized:
 		return UnknownMember
-	case Readable(f, g.Formats.Reads.Known()) != nil:
+	case Readable(f, g.Formats.Reads) != nil:
 		return WrongFormat
 	case !known:
 		return URLsRequested

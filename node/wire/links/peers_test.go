@@ -30,13 +30,12 @@ func TestPeers_JudgesHandshakes(t *testing.T) {
 		want   Verdict
 	}{
 		{"a member", func(*Handshake) {}, Accepted},
-		{"an older build that has a version in common", func(g *Handshake) { g.Version, g.Oldest = 1, 1 }, Accepted},
+		{"an older build that has a version in common", func(g *Handshake) { g.Version, g.Oldest, g.Formats = 3, 1, formats(14, 2) }, Accepted},
 		{"a newer build that has none", func(g *Handshake) { g.Version, g.Oldest = 99, 98 }, WrongVersion},
 		{"another cluster", func(g *Handshake) { g.Cluster++ }, WrongCluster},
 		{"somebody who looks for another member", func(g *Handshake) { g.To = 4 }, WrongTarget},
 		{"who was removed", func(g *Handshake) { g.From = 3 }, RemovedMember},
 		{"who is not known yet", func(g *Handshake) { g.From = 4 }, URLsRequested},
-		{"the same, of a build without cards", func(g *Handshake) { g.From, g.Version = 4, 1 }, UnknownMember},
 		{"who does not read what is needed", func(g *Handshake) { g.Formats = formats(1, 1) }, WrongFormat},
 		{"the same, not known yet", func(g *Handshake) { g.From, g.Formats = 4, formats(1, 1) }, WrongFormat},
 		{"who asks about the cluster", func(g *Handshake) { g.Cluster, g.From, g.To = 0, 0, 0 }, MemberListRequest},

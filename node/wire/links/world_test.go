@@ -97,8 +97,6 @@ type wire struct {
 // others are.
 type person struct {
 	links []*links.Link
-	// old: its build takes no messages on a connection that it has dialled.
-	old bool
 }
 
 // scene is the members of a simulated world, and the wires between them.
@@ -125,7 +123,7 @@ func newScene(seed uint64) *scene {
 		reached: map[string]int{}, arrived: map[[2]int]int{}, used: map[[2]int]links.Conn{}}
 	n := 2 + w.chance.Intn(3)
 	for i := range n {
-		w.people = append(w.people, &person{old: w.chance.Intn(8) == 0, links: make([]*links.Link, n)})
+		w.people = append(w.people, &person{links: make([]*links.Link, n)})
 		w.ways = append(w.ways, make([]way, n))
 		w.listens[address(i, 0)], w.listens[address(i, 1)] = i, i
 	}
@@ -284,7 +282,7 @@ func (w *scene) connect(i, j int) *wire {
 func (w *scene) handshake(i, j int) {
 	c := w.connect(i, j)
 	back := w.people[j].links[i]
-	w.drop(back.Accepted(w.now(), c.number, !w.people[i].old && !w.people[j].old))
+	w.drop(back.Accepted(w.now(), c.number))
 	w.look(j, i)
 	w.after(w.chance.Duration(1, 20*time.Millisecond), func() {
 		l := w.people[i].links[j]
@@ -347,8 +345,6 @@ func (w *scene) send() {
 				w.fault("a message of %d for %d comes to %d", i, j, to)
 			case c.silent != 0 && w.now().Sub(c.silent) > worldSilence:
 				w.fault("%d sends to %d over wire %d, which has been silent for long", i, j, c.number)
-			case c.from != i && w.people[j].old:
-				w.fault("%d sends to %d over that one's own wire %d, on which its build takes nothing", i, j, c.number)
 			case c.silent == 0:
 				if c.from != i {
 					w.people[j].links[i].Borrowed(w.now())
@@ -402,7 +398,7 @@ func (w *scene) judge() {
 				what = "kept at a former address"
 			case cut:
 				what, reaches = "cut off", false
-			case (canBack || keptBack) && !w.people[i].old && !w.people[j].old:
+			case (canBack || keptBack):
 				what = "borrowed"
 			default:
 				what, reaches = "out of reach", false

@@ -132,7 +132,7 @@ func newCore(k *keeper, rng *prng.Source, leaderLast int) *healthyQuorum {
 func (c *healthyQuorum) startBalancer() {
 	c.balancer = newBalancer(c.Clients, c.endpoints)
 	c.balancer.binding = func(began time.Duration) bool {
-		return c.guaranteedFrom != 0 && began >= c.guaranteedFrom && c.faultyMembers() <= 1 && !c.isMixed()
+		return c.guaranteedFrom != 0 && began >= c.guaranteedFrom && c.faultyMembers() <= 1
 	}
 }
 
@@ -144,13 +144,6 @@ func (c *healthyQuorum) countVerdict() {
 	if c.faultyMembers() > 0 && c.Counts.Verdicts[string(verdict.FaultyOutsider)] == 0 {
 		verdict.FaultyOutsider.Pass(&c.Counts)
 	}
-}
-
-// isMixed reports whether a member runs the older build now.
-func (c *healthyQuorum) isMixed() bool {
-	return slices.ContainsFunc(c.Replicas, func(s *cluster.Replica) bool {
-		return s.Reads != 0 && s.Process != nil
-	})
 }
 
 // judge runs until the core has settled, and has then met its deadlines.
@@ -291,8 +284,7 @@ func (c *healthyQuorum) adapt() {
 	informed := func(s *cluster.Replica) bool {
 		return s.Process != nil && !s.Removed && c.Checks.AppliedIndex(s.Process) >= index
 	}
-	// Older builds send no commit hints for a membership change.
-	if !slices.ContainsFunc(c.members, informed) || c.Checks.Older != 0 && c.MembersChange() {
+	if !slices.ContainsFunc(c.members, informed) {
 		c.addQuorum(previous)
 	}
 	for _, s := range c.Voters() {
@@ -302,23 +294,21 @@ func (c *healthyQuorum) adapt() {
 		}
 	}
 
-	mixed := c.isMixed()
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == core.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
 		if leads && c.isErratic(s) || verdict.HungCompaction.If(&c.Counts, c.cannotCompact(s)) ||
-			verdict.MixedBuilds.If(&c.Counts, mixed && (leads && c.isFaulty(s) || c.holdsAlarm(s))) ||
 			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
 			c.Story.Highlight("the operator stops %s", s.Name)
 			s.Crash(false)
 			c.noteChange()
 		}
 	}
-	c.checkBalancer(mixed)
-	c.checkKeeper(mixed)
+	c.checkBalancer()
+	c.checkKeeper()
 }
 
 // checkBalancer fails the run if a guaranteed call has failed. A member's exit is a new fault.
-func (c *healthyQuorum) checkBalancer(mixed bool) {
+func (c *healthyQuorum) checkBalancer() {
 	running := len(slices.DeleteFunc(slices.Clone(c.Replicas), func(s *cluster.Replica) bool {
 		return s.Process == nil
 	}))
@@ -327,8 +317,7 @@ func (c *healthyQuorum) checkBalancer(mixed bool) {
 	}
 	c.processes = running
 	failed := c.guaranteedFrom != 0 && c.balancer.failedFrom >= c.guaranteedFrom
-	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) &&
-		!verdict.MixedBuilds.If(&c.Counts, mixed) {
+	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) {
 		distant := slices.Contains(c.distant, c.Leader()) && c.isFaulty(c.Leader())
 		if verdict.DistantLeader.If(&c.Counts, distant) {
 			c.guaranteedFrom = c.balancer.failedFrom + 1 // each failed call is judged by its own leader
@@ -341,7 +330,7 @@ func (c *healthyQuorum) checkBalancer(mixed bool) {
 }
 
 // checkKeeper fails the run if a renewed lease has been lost beside one faulty member.
-func (c *healthyQuorum) checkKeeper(mixed bool) {
+func (c *healthyQuorum) checkKeeper() {
 	leader := c.Leader()
 	k := c.keeper
 	k.distant = k.distant ||
@@ -350,7 +339,7 @@ func (c *healthyQuorum) checkKeeper(mixed bool) {
 	if !k.isLost() {
 		return
 	}
-	if verdict.SeveralFaulty.If(&c.Counts, k.several) || verdict.MixedBuilds.If(&c.Counts, mixed) ||
+	if verdict.SeveralFaulty.If(&c.Counts, k.several) ||
 		verdict.DistantLeader.If(&c.Counts, k.distant) {
 		k.release()
 		return
@@ -377,7 +366,7 @@ func (c *healthyQuorum) faultyMembers() (n int) {
 // mustHandOver reports whether a member has a fault with which it must not stay the leader.
 func (c *healthyQuorum) mustHandOver(s *cluster.Replica) bool {
 	return c.isFaulty(s) && (s.Host.Paused() || c.hasHungWAL(s) || slices.Contains(c.unfit, s) ||
-		c.isErratic(s) || c.isMixed())
+		c.isErratic(s))
 }
 
 // owes reports whether a member of the core must serve its own clients. It need not if a faulty
@@ -509,7 +498,7 @@ func (c *healthyQuorum) checkFrozen(leader *cluster.Replica, index uint64) {
 	}
 	for _, s := range c.unfit {
 		if c.Failure != nil || s.Process == nil || c.Checks.AppliedIndex(s.Process) >= index ||
-			!c.Effects.Has(s.Host, effect.FullDisk) || c.isMixed() {
+			!c.Effects.Has(s.Host, effect.FullDisk) {
 			continue
 		}
 		cause, heard := leader.Process.Member.PeerHealth()[s.Peer.ID]

@@ -42,7 +42,6 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	SeveralFaulty:      {20, 20},
 	CutFromLeader:      {130, 210},
 	WriteInSnapshot:    {20, 20},
-	MixedBuilds:        {50, 20},
 	NoPreVote:          {50, 20},
 	LateTerm:           {20, 20},
 	RefusedProbe:       {340, 20},
@@ -54,7 +53,6 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	BusyCollector:      {720, 710},
 	Stranded:           {20, 20},
 	AbsentMember:       {20, 20},
-	NoUsers:            {30, 60},
 	NotReached:         {30, 20},
 }
 

@@ -46,7 +46,7 @@ var (
 	DamagedImage = exemption("damaged disk image",
 		"only the member's own start judges a damaged disk")
 	UnreadyVoter = exemption("unready voter",
-		"an image is damaged, uninitialized, or of a build without hints")
+		"an image is damaged or uninitialized")
 	ForcedImageRefused = exemption("forced image refused",
 		"its log does not list the member, or lacks a value")
 	DamagedValue = exemption("damaged value",
@@ -91,8 +91,6 @@ var (
 		"a leader that may stay is cut off or distant from a healthy member, which serves nothing")
 	WriteInSnapshot = exemption("write in a snapshot",
 		"a member that receives a forwarded write within a snapshot does not learn its result")
-	MixedBuilds = exemption("mixed builds",
-		"an older build neither reports its health nor hands over")
 	NoPreVote = exemption("no pre-vote",
 		"a member outside the core disrupts the leader, and is stopped")
 	LateTerm = exemption("late term",
@@ -115,8 +113,6 @@ var (
 		"a removed member's peers are all gone, so none can tell it")
 	AbsentMember = exemption("absent member",
 		"the format is not raised while a member is down")
-	NoUsers = exemption("build without users",
-		"authentication cannot be set up beside such a build")
 	NotReached = exemption("state not reached",
 		"the scenario found no suitable key, lease or moment")
 )

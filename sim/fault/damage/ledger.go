@@ -18,7 +18,6 @@ import (
 	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/statemachine/format"
 )
 
 // bootstrapTerm is the term of a new cluster's first entries.
@@ -102,9 +101,7 @@ func applied(s *cluster.Replica, index uint64, afterBootstrap bool) {
 
 // HasDiskIDs reports whether the cluster was bootstrapped in format 13 or later, so that all the
 // properties of node/members.md hold.
-func (l *Ledger) HasDiskIDs() bool {
-	return format.Newest >= format.Admission && l.checks.Older == 0
-}
+func (l *Ledger) HasDiskIDs() bool { return !l.checks.Setup.OldData }
 
 // LastChange returns the index of the latest change of the voters, and the voters before it.
 func (l *Ledger) LastChange() (index uint64, previous []uint64) { return l.changedAt, l.previous }

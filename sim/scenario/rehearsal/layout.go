@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
+	"github.com/detcd/detcd/node/storage/legacytest"
 	"github.com/detcd/detcd/sim/scenario/stock"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/store"
@@ -41,10 +42,11 @@ func (b *bench) writeLegacy(file []byte) {
 		func(o store.External) (*statemachine.Machine, error) {
 			return opts.State(restored.RestoreHooks(o))
 		}))
+	b.must(legacytest.UseOldNames(to.WALDisk))
 }
 
-// upgradeLayout takes the steps of a server whose cluster can no longer be rolled back. Until then
-// the earlier build must find its files, and etcd must never start.
+// upgradeLayout starts a member on the directory of an earlier build, and fails at every step. etcd
+// must never start there.
 func upgradeLayout(b *bench) {
 	file := b.save()
 	if file == nil {
@@ -55,21 +57,6 @@ func upgradeLayout(b *bench) {
 		markCorrupt(b)
 		b.replaceAndKeep()
 		return
-	}
-	b.running = func(s *boot.Start) error {
-		identity := filepath.Join(dataDir, boot.IdentityName)
-		b.require(s.Dir.RaiseFormat() != nil && b.tree.Exists(identity),
-			invariantKept, "the earlier build cannot be rolled back to")
-		return nil
-	}
-	b.serves()
-	b.running = func(s *boot.Start) error {
-		for _, step := range []func() error{s.Dir.MigrateMetadata, s.Dir.MoveGuard, s.Dir.RaiseFormat} {
-			if err := step(); err != nil {
-				return err
-			}
-		}
-		return nil
 	}
 	b.repeat(func() error {
 		served, err := stock.Start(b.tree, dataDir, b.flags.WALDir)

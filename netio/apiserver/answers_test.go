@@ -3,7 +3,6 @@ package apiserver
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -158,8 +157,6 @@ func situated(t *testing.T, situation string, change ...func(*ServicesConfig)) (
 	t.Cleanup(func() { closed(d, context.Background()) })
 	return d, bare(t, address), ctx
 }
-
-var rewrite = flag.Bool("rewrite", false, "record anew what each method answers")
 
 const answersFile = "testdata/answers.txt"
 

@@ -7,7 +7,7 @@
 // serves HTTP/1. API calls need no goroutine. Other services, such as reflection, have grpc-go
 // handlers, each in a goroutine.
 //
-// The servers are safe for concurrent use, but RegisterService and Divert must precede Serve.
+// The servers are safe for concurrent use, but RegisterService must precede Serve.
 package apiserver
 
 import (

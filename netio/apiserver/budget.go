@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -32,7 +33,7 @@ func (srv *Services) resizePool() {
 		pool, ceiling = poolSize(memoryLimit(), srv.backend.Status().Memory+watches)
 	}
 	srv.budget.SetCeiling(ceiling)
-	srv.budget.Resize(pool)
+	srv.budget.Resize(cmp.Or(srv.config.poolBytes, pool))
 }
 
 // poolSize returns the pool, and the ceiling for an oversized response, which may use the headroom.

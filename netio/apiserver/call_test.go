@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/frontend"
 	ours "github.com/detcd/detcd/node/api/http2"
 	"github.com/detcd/detcd/node/port"
@@ -22,16 +24,16 @@ import (
 // answering owns a call, and answers it with a message as soon as it may.
 type answering struct {
 	mu         sync.Mutex
-	call       *Call
+	call       *frontend.Stream
 	message    func() frontend.Message
 	made, over bool
 }
 
-func answerWith(c *Call, b []byte) {
+func answerWith(c *frontend.Stream, b []byte) {
 	own(c, func() frontend.Message { return frontend.Buffered(mem.BufferSlice{mem.SliceBuffer(b)}) }).Run()
 }
 
-func own(c *Call, message func() frontend.Message) *answering {
+func own(c *frontend.Stream, message func() frontend.Message) *answering {
 	a := &answering{call: c, message: message}
 	c.Own(a)
 	return a
@@ -43,7 +45,7 @@ func (a *answering) Run() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for !a.over {
-		progress, err := port.Moving, a.call.Err()
+		progress, err := port.Moving, a.call.Ended()
 		switch {
 		case err != nil:
 		case a.made:
@@ -59,20 +61,28 @@ func (a *answering) Run() {
 	}
 }
 
-// diverted is a server that has begin called with each call of the method Ask.
-func diverted(t *testing.T, w way, limits ours.Config, begin func(*Call)) dialer {
-	return divertedWithin(t, w, RPCConfig{HTTP2: limits}, begin)
+// lookupAsk makes Ask an API method, whose calls have no handler.
+func lookupAsk(path string) *frontend.Method {
+	if path != "/test.Script/Ask" {
+		return nil
+	}
+	return frontend.Lookup(pb.KV_Put_FullMethodName)
 }
 
-func divertedWithin(t *testing.T, w way, config RPCConfig, begin func(*Call)) dialer {
-	config.Begin = func(calls []*Call) {
+// starting is a server that has begin called with each call of the method Ask.
+func starting(t *testing.T, w way, limits ours.Config, begin func(*frontend.Stream)) dialer {
+	return startingWithin(t, w, RPCConfig{HTTP2: limits}, begin)
+}
+
+func startingWithin(t *testing.T, w way, config RPCConfig, begin func(*frontend.Stream)) dialer {
+	config.Lookup = lookupAsk
+	config.Start = func(calls []*frontend.Stream, _ *Peer) {
 		for _, c := range calls {
 			begin(c)
 		}
 	}
 	server := newServer(t, config)
 	server.RegisterService(&scriptService, &script{talk: func(s grpc.ServerStream) error { return echo(&account{}, s) }})
-	server.Divert("/test.Script/Ask", "diverted")
 	return serving(t, server, w)
 }
 
@@ -82,8 +92,8 @@ func TestCalls_AreAnsweredBesideOthers(t *testing.T) {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
 			var begun atomic.Int64
-			d := diverted(t, w, ours.Config{}, func(c *Call) {
-				if c.Method() != "diverted" || c.Field("te") != "trailers" || c.Peer().Addr == nil {
+			d := starting(t, w, ours.Config{}, func(c *frontend.Stream) {
+				if !c.Method().Unary || c.Field("te") != "trailers" {
 					t.Errorf("%v %q", c.Method(), c.Field("te"))
 				}
 				got, _, _ := c.Receive()
@@ -150,7 +160,7 @@ func asksInAllSizes(t *testing.T, c *grpc.ClientConn, factor int) {
 func TestCalls_WhosePiecesDoNotFitFail(t *testing.T) {
 	b, _ := proto.Marshal(&text{Value: "abc"})
 	for _, size := range []int{len(b) - 1, len(b) + 1} {
-		d := diverted(t, ways[0], ours.Config{}, func(c *Call) {
+		d := starting(t, ways[0], ours.Config{}, func(c *frontend.Stream) {
 			rest := b
 			own(c, func() frontend.Message {
 				return frontend.Chunked(size, func() (piece []byte, _ error) {
@@ -167,8 +177,8 @@ func TestCalls_WhosePiecesDoNotFitFail(t *testing.T) {
 
 // The owner of a call whose client has gone is woken, and the call's place is free once it ends.
 func TestCalls_OfClientsThatHaveGone(t *testing.T) {
-	calls, woken := make(chan *Call, 2), make(signal, 1)
-	p := diverted(t, ways[0], ours.Config{MaxStreams: 1}, func(c *Call) {
+	calls, woken := make(chan *frontend.Stream, 2), make(signal, 1)
+	p := starting(t, ways[0], ours.Config{MaxStreams: 1}, func(c *frontend.Stream) {
 		c.Own(woken)
 		calls <- c
 	}).byHand(t)
@@ -176,12 +186,12 @@ func TestCalls_OfClientsThatHaveGone(t *testing.T) {
 		p.request(uint32(2*i+1), false)
 		p.WriteData(uint32(2*i+1), true, framed(""))
 		c := <-calls
-		if c.Err() != nil {
+		if c.Ended() != nil {
 			t.Error("its client waits")
 		}
 		leave()
-		if <-woken; c.Err() != context.Canceled {
-			t.Errorf("woken with %v", c.Err())
+		if <-woken; c.Ended() != call.ErrClientGone {
+			t.Errorf("woken with %v", c.Ended())
 		}
 		c.Finish(nil)
 	}

@@ -150,23 +150,16 @@ func (c *conn) advance(now port.Instant, b []byte, rb *readBuffer) {
 
 // startCalls starts the calls of one read together, so that they share a turn of the member.
 func (c *conn) startCalls(streams []*frontend.Stream) {
-	var diverted []*Call
 	api := streams[:0]
 	for _, s := range streams {
-		switch m, registered := s.Method().Owner.(*method); {
-		case !registered:
+		if m, hasHandler := s.Method().Owner.(*method); hasHandler {
+			c.startHandler(s, m)
+		} else {
 			api = append(api, s)
-		case m.diverted != nil:
-			diverted = append(diverted, &Call{s, c, m})
-		default:
-			c.startHandler(&Call{s, c, m})
 		}
 	}
 	if len(api) > 0 {
 		c.server.config.Start(api, &c.peer)
-	}
-	if len(diverted) > 0 {
-		c.server.config.Begin(diverted)
 	}
 }
 

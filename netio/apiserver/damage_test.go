@@ -144,19 +144,15 @@ func TestStreams_WaitForDamagedValues(t *testing.T) {
 // In another order than that of keys, all values are read before the first is sent.
 func TestRangeStream_SortedNeedsMemory(t *testing.T) {
 	s := newPackedStore(t)
-	address := opened(t, s.Single, func(c *ServicesConfig) { c.Admitter.Memory = noMemory{} })
+	address := opened(t, s.Single, func(c *ServicesConfig) {
+		c.MemoryLimit, c.poolBytes = func() int64 { return 1 }, 1<<20
+	})
 	kv := pb.NewKVClient(apitest.Dial(t, address).ActiveConnection())
 	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortOrder: pb.RangeRequest_DESCEND}
 	if _, err := drain(kv.RangeStream(apitest.TimeoutContext(t), all)); !errors.Is(err, call.ErrMemory) {
 		t.Errorf("error %v", err)
 	}
 }
-
-type noMemory struct{}
-
-func (noMemory) Return(int64) {}
-
-func (noMemory) Take(int64) bool { return false }
 
 // alone is a member whose peers do not answer. It says when a call begins to wait for them.
 type alone struct {

@@ -36,7 +36,7 @@ func TestGateway_Script(t *testing.T) {
 		}
 		got := askGateway(t, url, line)
 		fmt.Fprintf(&out, "%s\n%s\n", line, got)
-		if i+1 < len(lines) && !*rewriteScript && got != lines[i+1] {
+		if i+1 < len(lines) && !*rewrite && got != lines[i+1] {
 			t.Errorf("line %d: %s\n got %s\nwant %s", i+1, line, got, lines[i+1])
 		}
 		if *reference != "" {
@@ -45,7 +45,7 @@ func TestGateway_Script(t *testing.T) {
 			}
 		}
 	}
-	if *rewriteScript {
+	if *rewrite {
 		if err := os.WriteFile(gatewayScript, out.Bytes(), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -56,6 +56,8 @@ type ServicesConfig struct {
 	largePinned time.Duration
 	// stallTimeout is serve.BudgetConfig.StallTimeout. Only tests set it.
 	stallTimeout time.Duration
+	// poolBytes, if not 0, is a fixed size of the memory pool. Only tests set it.
+	poolBytes int64
 }
 
 // Services serves the gRPC services of one member.
@@ -192,8 +194,8 @@ func http2Config(c *config.Member) http2.Config {
 func (srv *Services) initRPCServer() {
 	s := NewRPCServer(RPCConfig{
 		HTTP2: http2Config(&srv.config.Member), MaxMessage: MessageBytes(srv.config.Limits), Codec: srv.frontend.Codec,
-		Stream: srv.interceptStream, Start: srv.startCalls, ConnContext: srv.config.ConnContext,
-		Budget: srv.budget, Accepts: srv.frontend.Accepts,
+		Stream: srv.interceptStream, Lookup: frontend.Lookup, Start: srv.startCalls,
+		ConnContext: srv.config.ConnContext, Budget: srv.budget, Accepts: srv.frontend.Accepts,
 	})
 	for _, d := range serviceDescs {
 		s.RegisterService(d, nil)

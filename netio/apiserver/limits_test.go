@@ -78,10 +78,10 @@ func TestWindow_AnAnswerComesAsTheClientTakesIt(t *testing.T) {
 func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	const window = 1 << 16
-	release, begun := make(chan struct{}), make(chan *Call, 1)
+	release, begun := make(chan struct{}), make(chan *serverStream, 1)
 	heard := make(chan int, 1)
 	_, d := listens(t, ways[0], RPCConfig{HTTP2: ours.Config{StreamWindow: window}}, &script{talk: func(s grpc.ServerStream) error {
-		begun <- s.(*serverStream).call
+		begun <- s.(*serverStream)
 		<-release
 		n := 0
 		for s.RecvMsg(&text{}) == nil {

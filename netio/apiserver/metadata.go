@@ -12,9 +12,8 @@ import (
 	"github.com/detcd/detcd/node/api/frontend"
 )
 
-// Metadata returns the request's metadata. It may be called until Finish.
-func (c *Call) Metadata() metadata.MD {
-	r := c.Request()
+// requestMetadata returns a request's header fields as gRPC metadata.
+func requestMetadata(r *frontend.Request) metadata.MD {
 	md := make(metadata.MD, len(r.Head.Fields)+1)
 	md[":authority"] = []string{r.Head.Authority}
 	for _, f := range r.Head.Fields {

@@ -34,7 +34,7 @@ func TestProgress_GrowsWhileTheKernelsBufferDrains(t *testing.T) {
 				_, d := listens(t, w, RPCConfig{}, &script{
 					talk: func(s grpc.ServerStream) error {
 						c := s.(*serverStream).call
-						opened <- stream{c.conn, c.Request().Stream, func() int64 {
+						opened <- stream{s.(*serverStream).conn, c.Request().Stream, func() int64 {
 							sent, _ := c.Progress()
 							return sent
 						}}

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"runtime"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -29,6 +28,7 @@ import (
 	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tracing"
+	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -140,20 +140,8 @@ func byWebsocket(t *testing.T, _ context.Context, address string, k kind, reques
 	return fmt.Sprintf("%s %v", answer, err)
 }
 
-// scarce is call.Memory as a test wants it.
-type scarce struct {
-	take     atomic.Pointer[func() bool]
-	returned atomic.Int64
-}
-
-func (s *scarce) Return(bytes int64) { s.returned.Add(bytes) }
-
-func (s *scarce) Take(bytes int64) bool {
-	take := s.take.Load()
-	return take == nil || bytes < 1<<20 || (*take)()
-}
-
-func (s *scarce) set(take func() bool) { s.take.Store(&take) }
+// tinyPool is smaller than a response with all keys of filled.
+const tinyPool = 128 << 10
 
 // filled returns a member with 3 MB in the keys that begin with k.
 func filled() *apitest.Single {
@@ -211,12 +199,17 @@ func TestProtocols_HaveTheSameRules(t *testing.T) {
 			}
 			t.Run(way+"/"+k.name, func(t *testing.T) {
 				t.Parallel()
-				b, memory, registry := filled(), new(scarce), prometheus.NewRegistry()
-				address := listenAPIServer(t, b, func(c *Config) {
-					if c.Memory, c.Registry, c.Limits.MaxRequestBytes = memory, registry, 1<<10; way == "traced" {
+				b, registry := filled(), prometheus.NewRegistry()
+				configure := func(c *Config) {
+					if c.Limits.MaxRequestBytes = 1 << 10; way == "traced" {
 						c.Tracer = tracer(t)
 					}
+				}
+				d, ample := listeningAPIServer(t, b, func(c *Config) {
+					configure(c)
+					c.Registry = registry
 				})
+				address := ample
 				told := func(key []byte) string { return ask(t, apitest.TimeoutContext(t), address, k, k.request(key)) }
 				refused := func(rule string, key []byte, with string) {
 					before := b.Status().Applied
@@ -227,11 +220,16 @@ func TestProtocols_HaveTheSameRules(t *testing.T) {
 				if huge := bytes.Repeat([]byte("k"), 600<<10); proto.Size(k.request(huge)) > 0 {
 					refused("size", huge, "larger than max")
 				}
-				if memory.set(func() bool { return false }); k.large {
+				if k.large {
+					address = listenAPIServer(t, b, func(c *Config) {
+						configure(c)
+						c.MemoryLimit, c.poolBytes = func() int64 { return 1 }, tinyPool
+					})
 					refused("memory", []byte("k"), "short of memory")
+					address = ample
 				}
 
-				leave := takePermitsAt(t, address, memory)
+				leave := takePermits(t, d.services)
 				defer leave()
 				answer := make(chan string, 1)
 				go func() { answer <- told([]byte("k")) }()
@@ -253,26 +251,6 @@ func TestProtocols_HaveTheSameRules(t *testing.T) {
 	}
 }
 
-// takePermitsAt has lists take all permits for long work, until leave is called.
-func takePermitsAt(t *testing.T, address string, memory *scarce) (leave func()) {
-	held, left := make(chan struct{}, runtime.GOMAXPROCS(0)), make(chan struct{})
-	memory.set(func() bool {
-		held <- struct{}{}
-		<-left
-		return false
-	})
-	var lists sync.WaitGroup
-	for range max(1, runtime.GOMAXPROCS(0)/2) {
-		lists.Go(func() { byGRPC()(t, apitest.TimeoutContext(t), address, kinds[0], allFrom([]byte("k"))) })
-		<-held
-	}
-	memory.take.Store(nil)
-	return sync.OnceFunc(func() {
-		close(left)
-		lists.Wait()
-	})
-}
-
 func switchAuthOn(t *testing.T, b *apitest.Single) {
 	for _, r := range []*pb.InternalRaftRequest{
 		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root", HashedPassword: "hash"}},
@@ -289,24 +267,25 @@ func switchAuthOn(t *testing.T, b *apitest.Single) {
 
 // Else a client that reads page after page is refused for the pages that it has read.
 func TestCalls_ReturnTheMemoryOfAnAnswerThatIsSent(t *testing.T) {
-	memory := new(scarce)
-	d, address := openedAPIServer(t, filled(), func(c *Config) { c.Memory = memory })
-	defer d.Close(context.Background())
+	d, address := listeningAPIServer(t, filled(), nil)
 	kv := pb.NewKVClient(apitest.Dial(t, address).ActiveConnection())
-	_, err := kv.Range(apitest.TimeoutContext(t), allFrom([]byte("k")))
-	if returned := memory.returned.Load(); err != nil || returned < 1<<20 {
-		t.Errorf("%d bytes were returned, error %v", returned, err)
+	if _, err := kv.Range(apitest.TimeoutContext(t), allFrom([]byte("k"))); err != nil {
+		t.Error(err)
 	}
+	awaitUnused(t, d.services, serve.LargeReads)
 }
 
 // A bug in answering a call costs that call. What it has held is given back.
 func TestCalls_ABugCostsOneOfThem(t *testing.T) {
-	b, memory, registry := filled(), new(scarce), prometheus.NewRegistry()
+	b, registry := filled(), prometheus.NewRegistry()
+	var fixed atomic.Bool
 	core, logged := observer.New(zap.ErrorLevel)
-	d, address := openedAPIServer(t, b, func(c *Config) { c.Memory, c.Registry, c.Logger = memory, registry, zap.New(core) })
+	d, address := openedAPIServer(t, b, func(c *Config) {
+		c.Registry, c.Logger, c.poolBytes = registry, zap.New(core), tinyPool
+		c.MemoryFits = func(int64) bool { return fixed.Load() || buggy() }
+	})
 	defer d.Close(context.Background())
 	kv, ctx := pb.NewKVClient(apitest.Dial(t, address).ActiveConnection()), apitest.TimeoutContext(t)
-	memory.set(func() bool { panic(errors.New("a bug")) })
 	bugs := runtime.GOMAXPROCS(0) + 1 // more than there are permits
 	for range bugs {
 		if _, err := kv.Range(ctx, allFrom([]byte("k"))); status.Code(err) != codes.Internal {
@@ -315,10 +294,10 @@ func TestCalls_ABugCostsOneOfThem(t *testing.T) {
 	}
 	lines := logged.All()
 	if n := measured(t, registry, "detcd_call_panics_total"); int(n) != bugs || len(lines) != bugs ||
-		!strings.Contains(fmt.Sprint(lines[0].ContextMap()["stack"]), "(*scarce).Take") {
+		!strings.Contains(fmt.Sprint(lines[0].ContextMap()["stack"]), "apiserver.buggy") {
 		t.Errorf("%v bugs are counted, and the log has %v", n, lines)
 	}
-	memory.take.Store(nil)
+	fixed.Store(true)
 	if _, err := kv.Range(ctx, allFrom([]byte("k"))); err != nil {
 		t.Errorf("afterwards: %v", err)
 	}
@@ -328,3 +307,5 @@ func TestCalls_ABugCostsOneOfThem(t *testing.T) {
 		}
 	})
 }
+
+func buggy() bool { panic(errors.New("a bug")) }

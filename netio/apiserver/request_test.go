@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/apiserver/apitest"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/serve"
 )
 
@@ -289,5 +291,29 @@ func TestBudget_WaitingReadsKeepNoWriteFromDecoding(t *testing.T) {
 				t.Errorf("a write beside them: %v", err)
 			}
 		})
+	}
+}
+
+// A client whose renewals are refused loses its lease.
+func TestBudget_NewWatchesAreRefusedAndRenewalsAreNot(t *testing.T) {
+	b, ctx := apitest.NewSingle(), apitest.TimeoutContext(t)
+	_, address := withSmallPool(t, b)
+	conn := bare(t, address)
+	watch, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err == nil {
+		_, err = watch.Recv()
+	}
+	if !errors.Is(err, call.ErrStreamMemory) {
+		t.Errorf("a watch: error %v", err)
+	}
+	renewals, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
+	if err == nil {
+		err = renewals.Send(&pb.LeaseKeepAliveRequest{ID: b.Grant(1)})
+	}
+	if err == nil {
+		_, err = renewals.Recv()
+	}
+	if err != nil {
+		t.Errorf("a renewal: error %v", err)
 	}
 }

@@ -27,19 +27,14 @@ type RPCConfig struct {
 	// Budget is charged for requests that arrive in chunks, and for large output buffers. Nil means
 	// no limit.
 	Budget *serve.Budget
-	// MemoryLimit has no effect.
-	//
-	// Deprecated: Use Budget.
-	MemoryLimit func() int64
 	// Codec encodes and decodes the messages of handlers.
 	Codec encoding.CodecV2
-	// Unary and Stream are optional interceptors for handlers.
-	Unary  grpc.UnaryServerInterceptor
+	// Stream, if not nil, intercepts the handlers of streams.
 	Stream grpc.StreamServerInterceptor
-	// Start, if not nil, starts the calls of frontend.Methods from one read.
-	Start func([]*frontend.Stream, *Peer)
-	// Begin starts calls of the methods passed to Divert. It must not block.
-	Begin func([]*Call)
+	// Lookup, if not nil, returns the API method of a path, or nil. Start starts the calls of such
+	// methods from one read, and must not block.
+	Lookup func(path string) *frontend.Method
+	Start  func([]*frontend.Stream, *Peer)
 	// Accepts, if not nil, decides whether a new connection to a gRPC listener is served.
 	Accepts func(host string) bool
 	// ConnContext, if not nil, modifies the context of Scope.Plain requests, as in http.Server.
@@ -65,11 +60,10 @@ type RPCServer struct {
 // method is a registered gRPC method.
 type method struct {
 	frontend.RPCMethod
-	service  any
-	unary    grpc.MethodHandler // nil for a streaming method
-	stream   *grpc.StreamDesc   // nil for a unary method
-	diverted any                // Divert's tag; nil if a handler serves it
-	info     *grpc.StreamServerInfo
+	service any
+	unary   grpc.MethodHandler // nil for a streaming method
+	stream  *grpc.StreamDesc   // nil for a unary method
+	info    *grpc.StreamServerInfo
 }
 
 // NewRPCServer returns a server without services.
@@ -103,10 +97,6 @@ func (s *RPCServer) RegisterService(d *grpc.ServiceDesc, service any) {
 	}
 }
 
-// Divert routes the calls of a registered method to Config.Begin instead of a handler. Call.Method
-// returns tag.
-func (s *RPCServer) Divert(path string, tag any) { s.methods[path].diverted = tag }
-
 // GetServiceInfo returns the registered services, like grpc.Server's method.
 func (s *RPCServer) GetServiceInfo() map[string]grpc.ServiceInfo {
 	all := make(map[string]grpc.ServiceInfo, len(s.services))
@@ -118,8 +108,10 @@ func (s *RPCServer) GetServiceInfo() map[string]grpc.ServiceInfo {
 
 // find is frontend.Config.Find.
 func (s *RPCServer) find(path string) (*frontend.RPCMethod, string) {
-	if m := frontend.Lookup(path); m != nil && s.config.Start != nil {
-		return &m.RPCMethod, ""
+	if s.config.Lookup != nil {
+		if m := s.config.Lookup(path); m != nil {
+			return &m.RPCMethod, ""
+		}
 	}
 	if m := s.methods[path]; m != nil {
 		return &m.RPCMethod, ""

@@ -16,12 +16,19 @@ import (
 )
 
 var (
-	rewriteScript = flag.Bool("rewrite", false, "write what the gateway answers into the script")
-	reference     = flag.String("reference", os.Getenv("DETCD_DOOR_SERVER"), "HOST:PORT of a new, empty stock etcd that must answer alike")
+	rewrite   = flag.Bool("rewrite", false, "record anew what the methods and the gateway answer")
+	reference = flag.String("reference", os.Getenv("DETCD_DOOR_SERVER"), "HOST:PORT of a new, empty stock etcd that must answer alike")
 )
 
 // listenAPIServer is an API server of b that listens on the loopback interface until the test ends.
 func listenAPIServer(t testing.TB, b Backend, change func(*Config)) (address string) {
+	t.Helper()
+	_, address = listeningAPIServer(t, b, change)
+	return address
+}
+
+// listeningAPIServer is listenAPIServer for a test that needs the server.
+func listeningAPIServer(t testing.TB, b Backend, change func(*Config)) (*Server, string) {
 	t.Helper()
 	registry := prometheus.NewRegistry()
 	d, address := openedAPIServer(t, b, func(c *Config) {
@@ -38,7 +45,7 @@ func listenAPIServer(t testing.TB, b Backend, change func(*Config)) (address str
 			t.Errorf("a bug has ended %v calls", n)
 		}
 	})
-	return address
+	return d, address
 }
 
 // told is what the API servers of tests are told.

@@ -1,7 +1,6 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"sync/atomic"
@@ -13,14 +12,17 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/port"
 )
 
-// serverStream adapts a Call for a grpc-go handler, which runs in its own goroutine. The handler
+// serverStream adapts a call for a grpc-go handler, which runs in its own goroutine. The handler
 // sees it as a grpc.ServerStream, and in its context as a grpc.ServerTransportStream.
 type serverStream struct {
-	call               *Call
+	call               *frontend.Stream
+	conn               *conn
+	method             *method
 	ctx                context.Context
 	cancel             context.CancelFunc
 	readable, writable signal
@@ -45,23 +47,24 @@ func (s signal) Wake() {
 }
 
 // startHandler runs a call's handler in a goroutine.
-func (c *conn) startHandler(call *Call) {
-	s := &serverStream{call: call, readable: make(signal, 1), writable: make(signal, 1)}
-	ctx := metadata.NewIncomingContext(c.ctx, call.Metadata())
+func (c *conn) startHandler(stream *frontend.Stream, m *method) {
+	s := &serverStream{call: stream, conn: c, method: m,
+		readable: make(signal, 1), writable: make(signal, 1)}
+	ctx := metadata.NewIncomingContext(c.ctx, requestMetadata(stream.Request()))
 	ctx = grpc.NewContextWithServerTransportStream(ctx, transportStream{s})
-	if deadline := call.Request().Deadline; deadline != 0 && deadline != port.Instant(1<<63-1) {
+	if deadline := stream.Request().Deadline; deadline != 0 && deadline != port.Instant(1<<63-1) {
 		s.ctx, s.cancel = context.WithDeadline(ctx, c.server.startTime.Add(time.Duration(deadline)))
 	} else {
 		s.ctx, s.cancel = context.WithCancel(ctx)
 	}
-	call.Own(s)
+	stream.Own(s)
 	s.Wake() // the client may have gone already
 	c.server.running.Go(s.run)
 }
 
 // Wake implements Waker.
 func (s *serverStream) Wake() {
-	if s.call.Err() == context.Canceled { // the context has its own deadline
+	if s.call.Ended() == call.ErrClientGone { // the context has its own deadline
 		s.cancel()
 	}
 	s.readable.Wake()
@@ -69,7 +72,7 @@ func (s *serverStream) Wake() {
 }
 
 func (s *serverStream) run() {
-	err := s.serve(s.call.method, &s.call.conn.server.config)
+	err := s.serve(s.method, &s.conn.server.config)
 	st := s.failure.Load()
 	if st == nil {
 		st = frontend.StatusOf(err)
@@ -82,7 +85,7 @@ func (s *serverStream) run() {
 func (s *serverStream) serve(m *method, config *RPCConfig) error {
 	switch {
 	case m.unary != nil:
-		response, err := m.unary(m.service, s.ctx, s.RecvMsg, config.Unary)
+		response, err := m.unary(m.service, s.ctx, s.RecvMsg, nil)
 		if err == nil {
 			err = s.recordFailure(s.send(response))
 		}
@@ -117,7 +120,10 @@ func (s *serverStream) await(ready signal) error {
 
 // contextErr returns the status error of a call that was canceled or timed out, or nil.
 func (s *serverStream) contextErr() error {
-	return status.FromContextError(cmp.Or(s.call.Err(), s.ctx.Err())).Err()
+	if err := s.call.Ended(); err != nil {
+		return call.CancellationError(err, call.Work)
+	}
+	return status.FromContextError(s.ctx.Err()).Err()
 }
 
 // RecvMsg implements grpc.ServerStream.
@@ -126,7 +132,7 @@ func (s *serverStream) RecvMsg(m any) error {
 		b, ok, err := s.call.Receive()
 		if ok {
 			s.call.Flush() // sends the window update
-			codec := s.call.conn.server.config.Codec
+			codec := s.conn.server.config.Codec
 			return s.recordFailure(frontend.DecodeError(codec.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, m)))
 		}
 		if err == nil {
@@ -145,7 +151,7 @@ func (s *serverStream) SendMsg(m any) error {
 }
 
 func (s *serverStream) send(m any) error {
-	data, err := s.call.conn.server.config.Codec.Marshal(m)
+	data, err := s.conn.server.config.Codec.Marshal(m)
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
@@ -197,7 +203,7 @@ func (s *serverStream) SetTrailer(md metadata.MD) { s.call.AddTrailer(metadataFi
 type transportStream struct{ *serverStream }
 
 // Method implements grpc.ServerTransportStream.
-func (t transportStream) Method() string { return t.call.method.Path }
+func (t transportStream) Method() string { return t.method.Path }
 
 // SetTrailer implements grpc.ServerTransportStream.
 func (t transportStream) SetTrailer(md metadata.MD) error {

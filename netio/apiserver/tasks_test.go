@@ -19,23 +19,23 @@ type funcTask func()
 func (s funcTask) Run() { s() }
 
 // opened returns a stream and a call that wait for their answers, each on a connection of its own.
-func openedBoth(t *testing.T) (server *RPCServer, one, two *byHand, s, c *Call) {
+func openedBoth(t *testing.T) (server *RPCServer, one, two *byHand, s, c *frontend.Stream) {
 	t.Helper()
-	streams, calls := make(chan *Call, 1), make(chan *Call, 1)
-	ours := newServer(t, RPCConfig{Begin: func(c []*Call) { calls <- c[0] }})
+	streams, calls := make(chan *frontend.Stream, 1), make(chan *frontend.Stream, 1)
+	ours := newServer(t, RPCConfig{Lookup: lookupAsk,
+		Start: func(c []*frontend.Stream, _ *Peer) { calls <- c[0] }})
 	server = ours.RPCServer
 	server.RegisterService(&scriptService, &script{talk: func(s grpc.ServerStream) error {
 		streams <- s.(*serverStream).call
 		return s.RecvMsg(&text{})
 	}})
-	server.Divert("/test.Script/Ask", "quick")
 	d := serving(t, ours, ways[0])
 	one, two = d.byHand(t), d.byHand(t)
 	one.request(1, false, ":path", "/test.Script/Talk")
 	two.request(1, false)
 	two.WriteData(1, true, framed(""))
 	s, c = <-streams, <-calls
-	for _, conn := range []*conn{s.conn, c.conn} {
+	for _, conn := range server.selectConns(func(*conn) bool { return true }) {
 		eventually(t, func() bool { // its reader waits for more
 			conn.tasks.mu.Lock()
 			defer conn.tasks.mu.Unlock()

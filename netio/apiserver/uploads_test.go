@@ -38,7 +38,7 @@ func withBudget(t *testing.T, stallTimeout time.Duration) (*serve.Budget, dialer
 	b := serve.NewBudget(serve.BudgetConfig{Host: new(budgetHost), Bytes: 1 << 20,
 		StallTimeout: stallTimeout})
 	config := RPCConfig{Budget: b, HTTP2: frontend.Windows()}
-	return b, divertedWithin(t, ways[0], config, func(c *Call) { answerWith(c, nil) })
+	return b, startingWithin(t, ways[0], config, func(c *frontend.Stream) { answerWith(c, nil) })
 }
 
 // upload sends the bytes [from, to) of largeRequest.

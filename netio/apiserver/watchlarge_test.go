@@ -18,13 +18,6 @@ import (
 	"github.com/detcd/detcd/netio/apiserver/apitest"
 )
 
-// tightMemory has room for streams, and none for large answers.
-type tightMemory struct{}
-
-func (tightMemory) Return(int64) {}
-
-func (tightMemory) Take(bytes int64) bool { return bytes <= 4<<20 }
-
 var deleteAll = &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}}
 
 // watchAll watches the keys of a packedStore, with their previous values.
@@ -47,8 +40,8 @@ func TestWatch_ALargeRevision(t *testing.T) {
 				srv, address := openedServer(t, s.Single, func(c *ServicesConfig) {
 					if test.tight {
 						c.MemoryLimit = func() int64 { return 1 }
-						if apiServer == "gzip" { // the smallest pool holds that; this tests the deprecated hook
-							c.Admitter.Memory = tightMemory{}
+						if apiServer == "gzip" { // minPoolBytes would hold that
+							c.poolBytes = 8 << 20
 						}
 					}
 				})

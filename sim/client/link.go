@@ -225,9 +225,6 @@ func (l *Link) Receive(m proto.Message) (bool, error) {
 	return true, nil
 }
 
-// Ready implements serve.Transport.
-func (l *Link) Ready(int64) bool { return true }
-
 // Send implements serve.Transport.
 func (l *Link) Send(response any) error {
 	switch resp := response.(type) {

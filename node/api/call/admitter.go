@@ -107,8 +107,6 @@ type Admitter struct {
 	Tokens Tokens
 	// Secrets is needed by the calls that change or check passwords, and by AuthEnable.
 	Secrets Secrets
-	// Memory, unless nil, can refuse large responses and new watches. detcd uses serve.Budget.
-	Memory Memory
 	// Recorder, unless nil, provides this member's activity.
 	Recorder Recorder
 	// FilesMissing, unless nil, returns an error while the member cannot write because its files
@@ -331,17 +329,12 @@ type Stream struct {
 	ServedByLearners bool
 	// Anonymous opens the stream without checking the token.
 	Anonymous bool
-	// Bytes is the memory to request for the stream. If 0, lack of memory never refuses it.
-	Bytes int64
 }
 
 // Open admits a stream. It returns the caller for the stream's requests.
 func (g *Admitter) Open(caller Caller, member Local, s *Stream) (Caller, error) {
 	memberStatus := member.Status()
 	if _, err := g.checkMember(caller, &memberStatus, s.Method, scopeData, s.ServedByLearners); err != nil {
-		return caller, err
-	}
-	if err := g.checkStreamMemory(s); err != nil {
 		return caller, err
 	}
 	if s.Anonymous {

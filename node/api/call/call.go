@@ -89,7 +89,6 @@ type Outcome struct {
 	Limits      Limits
 	Tokens      Tokens
 	Secrets     Secrets
-	Memory      Memory // Admitter.Memory
 	Recorder    Recorder
 	pace        Pace
 	pacer       *mvcc.Pacer // nil for Inline work

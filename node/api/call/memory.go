@@ -59,22 +59,12 @@ type reservation struct {
 	copies   int64 // Caller.Copies
 	// reserved is set if the current attempt at the response has requested memory.
 	reserved bool
-	hook     memoryHook
 }
 
 // ReserveFrom makes the call reserve its response's memory from r. It must be called before Begin.
 func (p *Pending[Req, Resp]) ReserveFrom(r Reserver) { p.reservation.reserver = r }
 
-// End releases the call's view and the memory taken from Admitter.Memory. Call it once the response is
-// sent or abandoned.
-func (p *Pending[Req, Resp]) End() {
-	p.Release()
-	p.reservation.hook.release()
-}
-
-func (res *reservation) metered() bool {
-	return res != nil && (res.reserver != nil || res.hook.memory != nil)
-}
+func (res *reservation) metered() bool { return res != nil && res.reserver != nil }
 
 // reserve reserves memory for a response. size is its encoded size, and bytes its memory without
 // transport copies.
@@ -83,12 +73,6 @@ func (res *reservation) reserve(size, bytes int64, write bool) error {
 		return nil
 	}
 	res.reserved = true
-	if !res.hook.take(size, res.copies) {
-		return ErrMemory
-	}
-	if res.reserver == nil {
-		return nil
-	}
 	if res.copies > 0 && size > ChunkBytes {
 		bytes += compressorBytes
 	}
@@ -96,7 +80,7 @@ func (res *reservation) reserve(size, bytes int64, write bool) error {
 }
 
 func (res *reservation) release() {
-	if res != nil && res.reserver != nil {
+	if res.metered() {
 		res.reserver.Release()
 	}
 }

@@ -13,17 +13,34 @@ import (
 	"github.com/detcd/detcd/node/core"
 )
 
-// bounded is memory of which so many bytes are left.
+// bounded is a call.Reserver that has so many bytes.
 type bounded int64
 
-func (*bounded) Return(int64) {}
+func (bounded) Release() {}
 
-func (b *bounded) Take(bytes int64) bool {
-	if int64(*b) < bytes {
-		return false
+func (b bounded) Reserve(bytes int64, _ bool) error {
+	if bytes > int64(b) {
+		return call.ErrMemory
 	}
-	*b -= bounded(bytes)
-	return true
+	return nil
+}
+
+// within makes a call at the first member, with bounded memory.
+func within[Req, Resp any](c *fakeCluster, memory bounded, u *call.Unary[Req, Resp], r Req) error {
+	var p call.Pending[Req, Resp]
+	defer p.Release()
+	p.ReserveFrom(memory)
+	p.Begin(&call.Admitter{Limits: call.DefaultLimits()}, c.members[0], call.Caller{}, u, r)
+	for need := p.Next(); need.Kind != call.Finished; need = p.Next() {
+		var result call.Result
+		if need.Kind != call.Work {
+			call.NewSubmitter(func(r call.Result) { result = r }).Submit(c.members[0], need)
+			c.settle()
+		}
+		p.Resume(result)
+	}
+	_, _, err := p.Response()
+	return err
 }
 
 func TestMemory_LargeReadsAreRefusedWhereThereIsNone(t *testing.T) {
@@ -31,22 +48,17 @@ func TestMemory_LargeReadsAreRefusedWhereThereIsNone(t *testing.T) {
 	c.append(putKey("a", string(make([]byte, 1000))))
 	c.append(putKey("b", string(make([]byte, 1000))))
 	c.settle()
-	left := bounded(3000)
-	g := &call.Admitter{Limits: call.DefaultLimits(), Memory: &left}
-	read := func(end string) error {
-		return unaryAt(&call.Range, &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte(end), Serializable: true})(g, c.members[0], call.Caller{})
+	read := func(memory bounded, end string) error {
+		r := &pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte(end), Serializable: true}
+		return within(c, memory, &call.Range, r)
 	}
-	if err := errors.Join(read("z"), read("z"), read("z")); err != nil || left != 3000 {
-		t.Errorf("reads of 2 kB: error %v, %d bytes left", err, left)
+	if err := read(3000, "z"); err != nil {
+		t.Errorf("a large read where there is room: error %v", err)
 	}
-	g.Limits.LargeResponseBytes = 1500
-	if err := read("z"); err != nil || left > 1000 {
-		t.Errorf("a large read where there is room: error %v, %d bytes left", err, left)
-	}
-	if err := read("z"); status.Code(err) != codes.ResourceExhausted {
+	if err := read(1500, "z"); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("a large read where there is none: error %v", err)
 	}
-	if err := read(""); err != nil {
+	if err := read(1500, ""); err != nil {
 		t.Errorf("a small read where there is no room for a large one: error %v", err)
 	}
 }
@@ -58,9 +70,7 @@ func TestMemory_LargeAnswersOfTransactionsAndDeletesAreRefused(t *testing.T) {
 		c.append(putKey(key, string(make([]byte, 1000))))
 	}
 	c.settle()
-	left := bounded(2500)
-	g := &call.Admitter{Limits: call.DefaultLimits(), Memory: &left}
-	g.Limits.LargeResponseBytes = 1500
+	left := bounded(5000) // a message counts twice, as it is also encoded
 	get := func(r *pb.RangeRequest) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 	}
@@ -68,11 +78,11 @@ func TestMemory_LargeAnswersOfTransactionsAndDeletesAreRefused(t *testing.T) {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 	}
 	txn := func(ops ...*pb.RequestOp) error {
-		return unaryAt(&call.Txn, &pb.TxnRequest{Success: ops})(g, c.members[0], call.Caller{})
+		return within(c, left, &call.Txn, &pb.TxnRequest{Success: ops})
 	}
 	remove := func(prev bool) error {
 		r := &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), PrevKv: prev}
-		return unaryAt(&call.DeleteRange, r)(g, c.members[0], call.Caller{})
+		return within(c, left, &call.DeleteRange, r)
 	}
 	keep := func(key string) *pb.RequestOp { return put(&pb.PutRequest{Key: []byte(key), IgnoreValue: true}) }
 	all, write := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d")}), put(&pb.PutRequest{Key: []byte("x")})
@@ -89,26 +99,13 @@ func TestMemory_LargeAnswersOfTransactionsAndDeletesAreRefused(t *testing.T) {
 	first := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), Limit: 1,
 		SortTarget: pb.RangeRequest_VALUE, SortOrder: pb.RangeRequest_DESCEND})
 	keys := get(&pb.RangeRequest{Key: []byte("a"), RangeEnd: []byte("d"), KeysOnly: true})
-	left = 1200
+	left = 3000
 	one := func(key string) *pb.RequestOp { return get(&pb.RangeRequest{Key: []byte(key)}) }
 	if err := txn(write, one("a"), one("b")); !errors.Is(err, call.ErrMemory) || revision() != 4 {
 		t.Errorf("a write with two single keys: error %v", err)
 	}
 	if err := errors.Join(txn(first), txn(write, keys), txn(keep("a")), remove(false)); err != nil {
 		t.Errorf("small answers: error %v", err)
-	}
-}
-
-// A client whose renewals are refused loses its lease.
-func TestMemory_NewWatchesAreRefusedAndRenewalsAreNot(t *testing.T) {
-	c := newCluster(t, 1)
-	left := bounded(1000)
-	g := &call.Admitter{Memory: &left}
-	if _, err := g.Open(call.Caller{}, c.members[0], &call.WatchStream); status.Code(err) != codes.Unavailable {
-		t.Errorf("a watch: error %v", err)
-	}
-	if _, err := g.Open(call.Caller{}, c.members[0], &call.KeepAliveStream); err != nil {
-		t.Errorf("renewals: error %v", err)
 	}
 }
 
@@ -151,11 +148,11 @@ func TestRoom_WhereThereIsNoneOnlyPutsAreRefused(t *testing.T) {
 // A write waits for a read before it is weighed. Whatever ends that wait, the write has had no
 // effect, and its client is to know that.
 func TestMemory_AWriteThatWasNotWeighedCanBeMadeAgain(t *testing.T) {
-	c, left := newCluster(t, 1), bounded(1000)
-	g := &call.Admitter{Limits: call.DefaultLimits(), Memory: &left}
+	c, g := newCluster(t, 1), &call.Admitter{Limits: call.DefaultLimits()}
 	for read, want := range map[error]error{core.ErrStopped: core.ErrNotProposable, rpctypes.ErrGRPCTimeout: core.ErrNotProposed} {
 		var p call.Pending[*pb.DeleteRangeRequest, *pb.DeleteRangeResponse]
 		r := &pb.DeleteRangeRequest{Key: []byte("a"), RangeEnd: []byte("z"), PrevKv: true}
+		p.ReserveFrom(bounded(1000))
 		if p.Begin(g, c.members[0], call.Caller{}, &call.DeleteRange, r); p.Next().Kind != call.Linearize {
 			t.Fatalf("it needs %v", p.Next().Kind)
 		}

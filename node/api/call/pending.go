@@ -219,11 +219,9 @@ func (p *Pending[Req, Resp]) Begin(g *Admitter, member Local, caller Caller, u *
 	p.outcome.Limits = g.Limits
 	p.outcome.Tokens = g.Tokens
 	p.outcome.Secrets = g.Secrets
-	p.outcome.Memory = g.Memory
 	p.outcome.Recorder = g.Recorder
 	p.outcome.pace = caller.Pace
 	p.reservation.copies = caller.Copies
-	p.reservation.hook = memoryHook{memory: g.Memory, minBytes: int64(g.Limits.largeResponseBytes())}
 	p.outcome.reservation = &p.reservation
 	p.caller = caller
 	p.admit(false, nil)

@@ -13,9 +13,8 @@ import (
 var (
 	// WatchStream is Watch.Watch. Each watch, like each renewal, is authorized separately, as a
 	// stream may outlive a permission.
-	WatchStream = Stream{Method: pb.Watch_Watch_FullMethodName, Anonymous: true, Bytes: streamBytes}
-	// KeepAliveStream is Lease.LeaseKeepAlive. It is never refused for lack of memory, as leases
-	// would then expire.
+	WatchStream = Stream{Method: pb.Watch_Watch_FullMethodName, Anonymous: true}
+	// KeepAliveStream is Lease.LeaseKeepAlive.
 	KeepAliveStream = Stream{Method: pb.Lease_LeaseKeepAlive_FullMethodName, Anonymous: true}
 )
 

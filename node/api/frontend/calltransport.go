@@ -155,7 +155,6 @@ func (l *CallTransport) Progress() (sent int64, blocked bool) { return l.stream.
 func (l *CallTransport) Ended() error                         { return l.stream.Ended() }
 func (l *CallTransport) Flush()                               { l.stream.Flush() }
 func (l *CallTransport) Schedule(c *serve.Call)               { l.stream.Schedule(c) }
-func (*CallTransport) Ready(int64) bool                       { return true }
 func (*CallTransport) Awaits(call.Need)                       {}
 func (*CallTransport) Resumed(uint64)                         {}
 func (*CallTransport) Decided(*call.Outcome, error)           {}

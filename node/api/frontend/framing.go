@@ -28,11 +28,6 @@ type Config struct {
 	Header func(r *Request) (held bool, refusal *status.Status)
 	// StreamMessage is like Header, at the length prefix of each message of a client stream.
 	StreamMessage func(r *Request, size int) (held bool, refusal *status.Status)
-	// Refusal, if not nil, is called whenever such a message grows, with the total memory of all of
-	// them. A non-nil status ends the call.
-	//
-	// Deprecated: Use Reassembler, with which a request can wait.
-	Refusal func(gathered int) *status.Status
 }
 
 // A Reassembler reserves memory to reassemble the message of a SingleRequest method from chunks.
@@ -70,8 +65,6 @@ type RPCConn struct {
 	// nextDeadline is a lower bound of all deadlines. It may come from a request that has ended.
 	nextDeadline port.Instant
 	batch        *RPCBatch // set during Receive
-	// gatheredBytes is the argument of Config.Refusal.
-	gatheredBytes int
 	// Scratch space for responses.
 	parts  [][]byte
 	prefix [prefixLen]byte
@@ -262,7 +255,6 @@ func (c *RPCConn) Forget(r *Request) {
 		return
 	}
 	c.Conn.Consumed(r.Stream, r.reader.held+r.reader.unconsumed)
-	c.trackGathered(r, 0)
 	if r.reader.gathered {
 		c.config.Reassembler.Forget(r)
 	}

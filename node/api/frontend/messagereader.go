@@ -23,9 +23,8 @@ type messageReader struct {
 	// client's windows. Normally they are returned at once: otherwise no message could exceed a
 	// window, and concurrent messages could deadlock. For backpressure, they are held while
 	// unconsumed is not 0.
-	held         int
-	countedBytes int // share of Conn.gatheredBytes
-	unconsumed   int // bytes of delivered messages that the owner has not consumed
+	held       int
+	unconsumed int // bytes of delivered messages that the owner has not consumed
 	// awaitingEnd is set if a SingleRequest method's message is complete, but the body has not
 	// ended.
 	awaitingEnd, compressed bool
@@ -60,14 +59,11 @@ func (c *RPCConn) read(r *Request, b []byte, end bool) {
 		}
 		n := min(missing, len(b))
 		reserved, refusal := c.gather(r)
-		if refusal == nil {
-			m.appendChunk(b[:n], reserved)
-			refusal = c.checkRefusal(r)
-		}
 		if refusal != nil {
 			c.failRead(r, refusal)
 			return
 		}
+		m.appendChunk(b[:n], reserved)
 		if b = b[n:]; len(m.message) == m.size {
 			c.completeMessage(r, m.message, len(b), end)
 		}
@@ -152,7 +148,6 @@ func (c *RPCConn) completeMessage(r *Request, message []byte, trailing int, end 
 // emitCall delivers a request to a SingleRequest method.
 func (c *RPCConn) emitCall(r *Request, message []byte) {
 	c.consumeHeld(r)
-	c.trackGathered(r, 0)
 	r.delivered = true
 	r.reader.done = true
 	r.reader.message = nil

@@ -26,8 +26,6 @@ type Call struct {
 	wakeups atomic.Int64
 	// ending is set by the first End, or until then by the first Drain.
 	ending atomic.Pointer[ending]
-	// progressDue is set by ReportProgress.
-	progressDue atomic.Bool
 
 	job     job // nil once the call has finished
 	jobPool Pool
@@ -120,15 +118,6 @@ func (c *Call) Draining() error {
 		return e.err
 	}
 	return nil
-}
-
-// ReportProgress makes a watch stream notify the watchers that could not resume elsewhere: see
-// watch.Stream.NotifyUnresumable. Other calls ignore it.
-//
-// Deprecated: Use Drain, which also waits until the notifications are sent.
-func (c *Call) ReportProgress() {
-	c.progressDue.Store(true)
-	c.Wake()
 }
 
 // Ended implements core.Cancellation. It returns why the call was interrupted, or nil.

@@ -98,7 +98,6 @@ func (c *client) Push() (port.Progress, error) {
 	return port.Sent, nil
 }
 
-func (c *client) Ready(int64) bool                                 { return true }
 func (c *client) Send(any) error                                   { return nil }
 func (c *client) SendWatchResponses([]watch.Response) (int, error) { panic("no watch") }
 func (c *client) Flush()                                           {}

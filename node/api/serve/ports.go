@@ -52,8 +52,6 @@ type Transport interface {
 	// Receive reads the client's next message into m, and reports whether there was one. After the
 	// last message it returns io.EOF.
 	Receive(m proto.Message) (received bool, err error)
-	// Ready is no longer called: Config.Budget decides when a response may be made.
-	Ready(bytes int64) bool
 	// Send accepts the next response, once the previous one is sent: a proto.Message, a
 	// call.RangeResponse or a *call.Chunk. The call leaves it unchanged until it is sent.
 	Send(response any) error

@@ -170,5 +170,5 @@ func (a *admission[M, Req, Resp]) interruptError(c *Call, cause error) error {
 
 func (a *admission[M, Req, Resp]) release(*Call) {
 	a.wait.drop()
-	a.pending.End()
+	a.pending.Release()
 }

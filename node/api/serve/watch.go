@@ -102,9 +102,7 @@ func (w *watchJob) begin(c *Call) {
 	opts.Authorize = w.authorizer(c)
 	c.memory.backlog = &w.backlog
 	opts.Buffered = c.caller.Copies > 0
-	opts.Whole = func(bytes int) bool {
-		return c.fitsInOneMessage(bytes) && runtime.Admitter.RoomForRevision(&c.caller, bytes)
-	}
+	opts.Whole = c.fitsInOneMessage
 	opts.Await = func(v *store.ValueError, done func()) {
 		runtime.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })
 	}
@@ -295,9 +293,6 @@ func (w *watchJob) handleProgress(c *Call) bool {
 	case w.ready > 0:
 		w.ready--
 		w.handle(c, progressRequest)
-	case c.progressDue.Load():
-		c.progressDue.Store(false)
-		w.stream.NotifyUnresumable()
 	case w.periodicDue.Swap(false):
 		w.stream.NotifyProgress()
 		w.startProgressTimer(c)

@@ -37,7 +37,7 @@ func TestSend_ACanceledCallerHandsOverALongWrite(t *testing.T) {
 	if c.socket.raw == nil {
 		t.Skip("on this system every write has a goroutine")
 	}
-	c.rpc.Receive(0, []byte(http2.ClientPreface), new(frontend.RPCBatch))
+	c.front.Receive(0, []byte(http2.ClientPreface), new(frontend.Batch))
 	var settings bytes.Buffer // each is acknowledged, which refills the output
 	if err := http2.NewFramer(&settings, nil).WriteSettings(); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestSend_ACanceledCallerHandsOverALongWrite(t *testing.T) {
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.rpc.Receive(0, settings.Bytes(), new(frontend.RPCBatch))
+		c.front.Receive(0, settings.Bytes(), new(frontend.Batch))
 	}}
 	c.flush(false)
 	<-done

@@ -45,7 +45,6 @@ type conn struct {
 
 	mu    sync.Mutex
 	front *frontend.Conn
-	rpc   *frontend.RPCConn // front.RPC
 	// writing is set while a goroutine is in writeLoop, and will see new output.
 	writing    bool
 	starting   bool      // the calls of a read are being started
@@ -71,7 +70,11 @@ func newConn(s *RPCServer, inner net.Conn, scope Scope) *conn {
 	}
 	c.ctx, c.cancel = context.WithCancel(peer.NewContext(context.Background(), p))
 	c.drained.L = &c.mu
-	config := frontend.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage, Plain: scope.Plain != nil}
+	config := frontend.Config{Config: s.config.HTTP2, MaxMessage: s.config.MaxMessage,
+		Budget: s.config.Budget, Client: c.peer.Host}
+	if scope.Plain != nil {
+		config.HTTP = c.handleHTTP
+	}
 	config.Grower = c
 	if c.peer.TLS != nil {
 		config.MinPingInterval = 0 // with TLS, etcd serves gRPC by net/http, which has no rule for pings
@@ -79,9 +82,7 @@ func newConn(s *RPCServer, inner net.Conn, scope Scope) *conn {
 	if scope.GRPC {
 		config.Find = s.find
 	}
-	c.front = frontend.NewConn(c, frontend.ConnConfig{
-		Config: config, Budget: s.config.Budget, Client: c.peer.Host, HTTP: c.handleHTTP})
-	c.rpc = c.front.RPC
+	c.front = frontend.NewConn(c, config)
 	return c
 }
 
@@ -135,7 +136,7 @@ func (c *conn) receive(rb *readBuffer, b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.starting = false
-	for c.rpc.Full() && !c.broken {
+	for c.front.Full() && !c.broken {
 		c.drained.Wait() // backpressure for a client that reads no responses
 	}
 }
@@ -143,7 +144,7 @@ func (c *conn) receive(rb *readBuffer, b []byte) {
 // advance passes bytes and time to the frontend, under the lock.
 func (c *conn) advance(now port.Instant, b []byte, rb *readBuffer) {
 	c.front.Receive(now, b, &rb.batch)
-	if c.rpc.Err() != nil {
+	if c.front.Err() != nil {
 		c.cancel()
 	}
 }
@@ -152,10 +153,10 @@ func (c *conn) advance(now port.Instant, b []byte, rb *readBuffer) {
 func (c *conn) startCalls(streams []*frontend.Stream) {
 	api := streams[:0]
 	for _, s := range streams {
-		if m, hasHandler := s.Method().Owner.(*method); hasHandler {
-			c.startHandler(s, m)
-		} else {
+		if m := s.Method(); m.IsAPI() {
 			api = append(api, s)
+		} else {
+			c.startHandler(s, c.server.methods[m.Path])
 		}
 	}
 	if len(api) > 0 {
@@ -163,7 +164,7 @@ func (c *conn) startCalls(streams []*frontend.Stream) {
 	}
 }
 
-// handleHTTP implements frontend.ConnConfig.HTTP.
+// handleHTTP implements frontend.Config.HTTP.
 func (c *conn) handleHTTP(e *frontend.Event) {
 	if e.Kind == frontend.Plain {
 		c.newExchange(e.Request, e.End).start()
@@ -190,7 +191,7 @@ func (c *conn) Flush()            { c.flush(false) }
 
 // armTimer sets the timer to the connection's next deadline.
 func (c *conn) armTimer() {
-	deadline := min(c.rpc.Wake(), c.lastRead.Add(idleTimeout))
+	deadline := min(c.front.Wake(), c.lastRead.Add(idleTimeout))
 	switch {
 	case c.timer == nil:
 		c.timer = time.AfterFunc(time.Duration(deadline-c.server.now()), c.handleTimer)
@@ -213,12 +214,12 @@ func (c *conn) handleTimer() {
 	if idle {
 		c.socket.interruptIdleRead()
 	}
-	if idle && c.rpc.Pending() == 0 && !c.writing {
+	if idle && c.front.Pending() == 0 && !c.writing {
 		c.front.Trim()
 		c.nextOutput = nil
 	}
-	if c.rpc.Err() == nil && !c.broken {
-		deadline := c.rpc.Wake()
+	if c.front.Err() == nil && !c.broken {
+		deadline := c.front.Wake()
 		if !idle {
 			deadline = min(deadline, c.lastRead.Add(idleTimeout))
 		}
@@ -226,7 +227,7 @@ func (c *conn) handleTimer() {
 		c.timer.Reset(max(time.Duration(deadline-now), time.Millisecond))
 	}
 	// A client that does not read cannot receive the GOAWAY.
-	stuck := c.writing && c.rpc.Err() != nil && c.rpc.Err() != http2.ErrShutdown
+	stuck := c.writing && c.front.Err() != nil && c.front.Err() != http2.ErrShutdown
 	c.mu.Unlock()
 	if stuck {
 		_ = c.socket.Close()
@@ -236,7 +237,7 @@ func (c *conn) handleTimer() {
 
 func (c *conn) shutdown() {
 	c.mu.Lock()
-	c.rpc.Shutdown(c.server.now())
+	c.front.Shutdown(c.server.now())
 	c.armTimer()
 	c.mu.Unlock()
 	c.write()

@@ -47,11 +47,11 @@ func (c *conn) newExchange(r *frontend.Request, noBody bool) *httpExchange {
 	h.body.readable = make(chan struct{}, 1)
 	h.body.eof = noBody
 	h.response.writable = make(chan struct{}, 1)
-	h.large = r.Head.Length < 0 || r.Head.Length > int64(c.rpc.InitialWindow())
+	h.large = r.Head.Length < 0 || r.Head.Length > int64(c.front.InitialWindow())
 	r.Owner = h
 	h.paused = c.server.config.Budget != nil
 	if h.paused {
-		c.rpc.Pause(r.Stream, true)
+		c.front.Pause(r.Stream, true)
 	}
 	return h
 }
@@ -61,7 +61,7 @@ func (h *httpExchange) start() {
 	var err error
 	h.httpRequest, err = h.newHTTPRequest()
 	if err != nil {
-		h.conn.rpc.Drop(h.request, http2.ProtocolError)
+		h.conn.front.Drop(h.request, http2.ProtocolError)
 		return
 	}
 	h.conn.server.running.Go(h.serve)
@@ -86,9 +86,9 @@ func (h *httpExchange) release(aborted bool) {
 	c := h.conn
 	c.mu.Lock()
 	if aborted {
-		c.rpc.Reset(h.request.Stream, http2.InternalError)
+		c.front.Reset(h.request.Stream, http2.InternalError)
 	}
-	c.rpc.Forget(h.request)
+	c.front.Forget(h.request)
 	h.request = nil
 	c.mu.Unlock()
 	c.write()
@@ -163,7 +163,7 @@ func (h *httpExchange) handleEvent(e *frontend.Event) {
 		h.countProgress(len(e.Data))
 		if h.paused {
 			h.preconsumed += e.Size
-			h.conn.rpc.Consumed(e.Request.Stream, e.Size)
+			h.conn.front.Consumed(e.Request.Stream, e.Size)
 		}
 	case frontend.Aborted:
 		h.cancel()
@@ -263,7 +263,7 @@ func (b *requestBody) ResponseProgress() int64 {
 	if h.meter == nil {
 		h.meter = h.conn.NewProgressMeter()
 	}
-	return h.meter(h.conn.rpc.Progress(h.request.Stream))
+	return h.meter(h.conn.front.Progress(h.request.Stream))
 }
 
 // copyTrailers copies the declared trailers to http.Request.Trailer.
@@ -322,11 +322,11 @@ func (h *httpExchange) consumed(n int) {
 	if h.request != nil {
 		preconsumed := min(n, h.preconsumed)
 		h.preconsumed -= preconsumed
-		h.conn.rpc.Consumed(h.request.Stream, n-preconsumed)
+		h.conn.front.Consumed(h.request.Stream, n-preconsumed)
 		h.bytesRead += n
-		if h.paused && h.bytesRead >= h.conn.rpc.InitialWindow()/2 {
+		if h.paused && h.bytesRead >= h.conn.front.InitialWindow()/2 {
 			h.paused = false
-			h.conn.rpc.Pause(h.request.Stream, false)
+			h.conn.front.Pause(h.request.Stream, false)
 		}
 	}
 	h.conn.mu.Unlock()

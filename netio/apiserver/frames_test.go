@@ -157,7 +157,7 @@ func (s *ourServer) openRequests() (n int) {
 	s.mu.Unlock()
 	for _, c := range conns {
 		c.mu.Lock()
-		n += c.rpc.Open()
+		n += c.front.Open()
 		c.mu.Unlock()
 	}
 	return n

@@ -106,7 +106,7 @@ func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 	call := <-begun
 	time.Sleep(300 * time.Millisecond)
 	call.conn.mu.Lock()
-	if _, bytes, _ := call.conn.rpc.Windows(); bytes == 0 || bytes > window+len(m.Value) {
+	if _, bytes, _ := call.conn.front.Windows(); bytes == 0 || bytes > window+len(m.Value) {
 		t.Errorf("%d bytes wait for a handler", bytes)
 	}
 	call.conn.mu.Unlock()

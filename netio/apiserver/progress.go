@@ -49,7 +49,7 @@ func (c *conn) NewProgressMeter() func(buffered int64) int64 {
 	var m progressMeter
 	return func(buffered int64) int64 {
 		s := kernelSendState(c.socket.bare)
-		s.backlog += int64(c.inWrite + c.rpc.Pending())
+		s.backlog += int64(c.inWrite + c.front.Pending())
 		return m.update(c.Now(), buffered, s)
 	}
 }

@@ -59,7 +59,7 @@ func TestProgress_GrowsWhileTheKernelsBufferDrains(t *testing.T) {
 				apitest.Until(t, ctx, "the window is used up", func() bool {
 					s.conn.Lock()
 					defer s.conn.Unlock()
-					return s.conn.rpc.Progress(s.id) == window
+					return s.conn.front.Progress(s.id) == window
 				})
 				before := s.progress()
 				time.Sleep(fillTime + 100*time.Millisecond) // earlier bytes do not count

@@ -81,7 +81,7 @@ func (w *responseWriter) sendContinue() {
 	c := w.exchange.conn
 	c.mu.Lock()
 	if w.status == 0 && w.exchange.request != nil {
-		c.rpc.Headers(w.exchange.request.Stream, http2.AppendField(nil, ":status", "100"), false)
+		c.front.Headers(w.exchange.request.Stream, http2.AppendField(nil, ":status", "100"), false)
 	}
 	c.mu.Unlock()
 	c.write()
@@ -154,7 +154,7 @@ func (w *responseWriter) SetWriteDeadline(deadline time.Time) error {
 func (h *httpExchange) abort() {
 	h.conn.mu.Lock()
 	if h.request != nil {
-		h.conn.rpc.Abort(h.request.Stream, http2.InternalError)
+		h.conn.front.Abort(h.request.Stream, http2.InternalError)
 	}
 	h.conn.mu.Unlock()
 	h.cancel()
@@ -266,7 +266,7 @@ func (w *responseWriter) hasTrailers() bool { return len(w.trailerFields()) > 0 
 func (w *responseWriter) sendHeaders(block []byte, end bool) {
 	c := w.exchange.conn
 	c.mu.Lock()
-	c.rpc.Headers(w.exchange.request.Stream, block, end)
+	c.front.Headers(w.exchange.request.Stream, block, end)
 	c.mu.Unlock()
 }
 
@@ -275,20 +275,20 @@ func (w *responseWriter) sendData(b []byte, end bool) error {
 	c, id := w.exchange.conn, w.exchange.request.Stream
 	for {
 		c.mu.Lock()
-		if c.ctx.Err() != nil || !c.rpc.AwaitsResponse(id) {
+		if c.ctx.Err() != nil || !c.front.AwaitsResponse(id) {
 			if end {
-				c.rpc.Data(id, true) // frees the request's slot
+				c.front.Data(id, true) // frees the request's slot
 			}
 			c.mu.Unlock()
 			return errAborted
 		}
-		n := c.front.SendWindow(id, len(b))
+		n := c.front.Sendable(id, len(b))
 		last := n == len(b)
-		c.rpc.Data(id, end && last, b[:n])
+		c.front.Data(id, end && last, b[:n])
 		b = b[n:]
-		blocked := !last && c.rpc.SendWindow(id) == 0
+		blocked := !last && c.front.SendWindow(id) == 0
 		if blocked {
-			c.front.Await(id, signal(w.writable))
+			c.front.WakeWhenWritable(id, signal(w.writable))
 		}
 		c.mu.Unlock()
 		if last && w.handlerDone {

@@ -59,7 +59,7 @@ type RPCServer struct {
 
 // method is a registered gRPC method.
 type method struct {
-	frontend.RPCMethod
+	frontend.Method
 	service any
 	unary   grpc.MethodHandler // nil for a streaming method
 	stream  *grpc.StreamDesc   // nil for a unary method
@@ -81,7 +81,6 @@ func (s *RPCServer) RegisterService(d *grpc.ServiceDesc, service any) {
 	add := func(m *method, name string, clientStreams, serverStreams bool) {
 		m.Path = "/" + d.ServiceName + "/" + name
 		m.SingleRequest = !clientStreams
-		m.Owner = m
 		m.service = service
 		m.Unary = !clientStreams && !serverStreams
 		m.info = &grpc.StreamServerInfo{FullMethod: m.Path, IsClientStream: clientStreams, IsServerStream: serverStreams}
@@ -107,14 +106,14 @@ func (s *RPCServer) GetServiceInfo() map[string]grpc.ServiceInfo {
 }
 
 // find is frontend.Config.Find.
-func (s *RPCServer) find(path string) (*frontend.RPCMethod, string) {
+func (s *RPCServer) find(path string) (*frontend.Method, string) {
 	if s.config.Lookup != nil {
 		if m := s.config.Lookup(path); m != nil {
-			return &m.RPCMethod, ""
+			return m, ""
 		}
 	}
 	if m := s.methods[path]; m != nil {
-		return &m.RPCMethod, ""
+		return &m.Method, ""
 	}
 	return nil, frontend.Unknown(path, func(service string) bool { return s.services[service] != nil })
 }
@@ -194,12 +193,12 @@ func (s *RPCServer) Shutdown(ctx context.Context) error {
 
 // Receiving reports whether a call may still start, after SendGoAway.
 func (s *RPCServer) Receiving() bool {
-	return len(s.selectConns(func(c *conn) bool { return c.rpc.Receiving() || c.starting })) > 0
+	return len(s.selectConns(func(c *conn) bool { return c.front.Receiving() || c.starting })) > 0
 }
 
 // CloseIdle closes the connections that have no request and no output.
 func (s *RPCServer) CloseIdle() {
-	idle := func(c *conn) bool { return c.rpc.Open() == 0 && c.rpc.Pending() == 0 && !c.writing }
+	idle := func(c *conn) bool { return c.front.Open() == 0 && c.front.Pending() == 0 && !c.writing }
 	for _, c := range s.selectConns(idle) {
 		go c.socket.Close() // with TLS, this writes
 	}
@@ -213,7 +212,7 @@ func (s *RPCServer) selectConns(match func(*conn) bool) []*conn {
 	return slices.DeleteFunc(conns, func(c *conn) bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return c.broken || c.rpc.Err() != nil || !match(c)
+		return c.broken || c.front.Err() != nil || !match(c)
 	})
 }
 

@@ -79,7 +79,7 @@ var callBatches = sync.Pool{New: func() any { return new(callBatch) }}
 func (srv *Services) startCalls(streams []*frontend.Stream, peer *Peer) {
 	b := callBatches.Get().(*callBatch)
 	for _, s := range streams {
-		m := srv.methods.api[s.Method().Owner.(*frontend.Method).Index]
+		m := srv.methods.api[s.Method().Index]
 		b.calls = append(b.calls, srv.openCall(s, peer, m))
 	}
 	b.waits = srv.frontend.Begin(b.calls, b.waits)

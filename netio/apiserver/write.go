@@ -34,7 +34,7 @@ const maxInlineWrites = 4
 
 // writeLoop writes until the output is empty. It is called with the lock held, and releases it.
 func (c *conn) writeLoop(mayBlock bool) {
-	for writes := 0; !c.broken && c.rpc.Pending() > 0; writes++ {
+	for writes := 0; !c.broken && c.front.Pending() > 0; writes++ {
 		if !mayBlock && writes == maxInlineWrites {
 			c.writing = false
 			c.mu.Unlock()
@@ -62,7 +62,7 @@ func (c *conn) writeLoop(mayBlock bool) {
 	}
 	c.writing = false
 	c.front.Drained()
-	if c.rpc.Err() != nil && !c.broken {
+	if c.front.Err() != nil && !c.broken {
 		c.socket.closeWrite()
 	}
 	c.mu.Unlock()

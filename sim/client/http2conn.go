@@ -37,8 +37,7 @@ type http2Conn struct {
 	// The member's side. process is nil until one accepts the connection.
 	process *cluster.Process
 	front   *frontend.Conn
-	server  *frontend.RPCConn // front.RPC
-	refused bool              // no process reads the connection
+	refused bool // no process reads the connection
 	batch   frontend.Batch
 	tasks   []frontend.Task
 	reading bool
@@ -208,11 +207,12 @@ func (c *http2Conn) deliverToServer(b []byte) {
 		return
 	case c.process == nil:
 		rt := stateOf(c.to.Process).runtime
-		c.front = frontend.NewConn(c, frontend.ConnConfig{
-			Config: c.transport.serverConfig, Budget: rt.budget.Budget, Client: strconv.Itoa(c.slot)})
-		c.process, c.server, rt.conns = c.to.Process, c.front.RPC, append(rt.conns, c.front)
+		config := c.transport.serverConfig
+		config.Budget, config.Client = rt.budget.Budget, strconv.Itoa(c.slot)
+		c.front = frontend.NewConn(c, config)
+		c.process, rt.conns = c.to.Process, append(rt.conns, c.front)
 	}
-	if len(c.unread) > 0 || c.server.Full() {
+	if len(c.unread) > 0 || c.front.Full() {
 		c.unread = append(c.unread, b...)
 		return
 	}
@@ -224,7 +224,7 @@ func (c *http2Conn) read(b []byte) {
 	c.reading = true
 	stateOf(c.process).runtime.receiveChecked(func() { c.front.Receive(c.Now(), b, &c.batch) })
 	mark.Recycle(b)
-	if err := c.server.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
+	if err := c.front.Err(); err != nil && !errors.Is(err, http2.ErrShutdown) {
 		c.fail("closed by the member: %v", err)
 	}
 	for _, s := range c.batch.Streams {
@@ -272,11 +272,11 @@ func (c *http2Conn) fail(format string, args ...any) {
 
 // armTimer schedules a read for the server's next deadline.
 func (c *http2Conn) armTimer() {
-	at := c.server.Wake()
+	at := c.front.Wake()
 	if c.timerAt != 0 && c.timerAt <= at {
 		return
 	}
-	if c.server.Err() != nil && at <= c.Now() {
+	if c.front.Err() != nil && at <= c.Now() {
 		return // as in production: a closed connection no longer handles its deadlines
 	}
 	c.timerAt = at
@@ -300,9 +300,9 @@ func (c *http2Conn) Flush() {
 	if c.clientClosed || c.writing {
 		return
 	}
-	if c.server.Pending() == 0 {
+	if c.front.Pending() == 0 {
 		c.front.Drained()
-		if c.server.Err() != nil {
+		if c.front.Err() != nil {
 			c.finishShutdown()
 		}
 		return
@@ -353,7 +353,7 @@ func (c *http2Conn) resumeServer() {
 		return
 	}
 	c.Flush()
-	if !c.clientClosed && !c.server.Full() && len(c.unread) > 0 {
+	if !c.clientClosed && !c.front.Full() && len(c.unread) > 0 {
 		c.runInTurn(func() {
 			b := c.unread
 			c.unread = nil
@@ -407,7 +407,7 @@ func (c *http2Conn) drain(onDrained func()) {
 			stream.finish(rpctypes.ErrGRPCStopped, func() {})
 		}
 	}
-	c.server.Shutdown(c.to.Host.Clock().Now())
+	c.front.Shutdown(c.to.Host.Clock().Now())
 	c.runTasks()
 	c.armTimer()
 	c.transport.run.World.After(drainTimeout, world.Client, c.disconnect)
@@ -469,7 +469,7 @@ func (t *http2Transport) describeLeftovers() string {
 		if conn.process == nil || conn.process != conn.to.Process {
 			continue
 		}
-		open, calls, sendWindow := conn.server.Open(), 0, conn.client.SendWindow()
+		open, calls, sendWindow := conn.front.Open(), 0, conn.client.SendWindow()
 		for _, stream := range conn.streams {
 			if stream.stream != nil && (!stream.method.Unary || stream.call.waitsForClients) {
 				open-- // it may stay open
@@ -477,11 +477,11 @@ func (t *http2Transport) describeLeftovers() string {
 				calls++
 			}
 		}
-		if calls > 0 || open > 0 || conn.writing || conn.server.Pending() > 0 || sendWindow < max(conn.transport.serverConfig.ConnWindow, initialConnWindow)/2 {
+		if calls > 0 || open > 0 || conn.writing || conn.front.Pending() > 0 || sendWindow < max(conn.transport.serverConfig.ConnWindow, initialConnWindow)/2 {
 			return fmt.Sprintf("a connection to %s: %d calls pending, %d streams open, %d bytes unwritten, client send window %d",
-				conn.to.Name, calls, open, conn.server.Pending(), sendWindow)
+				conn.to.Name, calls, open, conn.front.Pending(), sendWindow)
 		}
-		if in, held, out := conn.server.Windows(); in != sendWindow || held != 0 || out != conn.client.ReceiveWindow() {
+		if in, held, out := conn.front.Windows(); in != sendWindow || held != 0 || out != conn.client.ReceiveWindow() {
 			return fmt.Sprintf("a connection to %s: the server has receive window %d, %d bytes unconsumed and send window %d; the client expects %d, 0 and %d",
 				conn.to.Name, in, held, out, sendWindow, conn.client.ReceiveWindow())
 		}

@@ -167,7 +167,7 @@ func (h *http2Stream) handleAnswer(a rpcclient.Response) {
 // accept binds the stream to its server side. It runs in a turn.
 func (h *http2Stream) accept(conn *http2Conn, s *frontend.Stream) {
 	token := frontend.Caller(s, "").Token
-	if h.conn != conn || h.accepted || s.Method().Owner != h.method || token != h.request.credential.Token {
+	if h.conn != conn || h.accepted || s.Method() != h.method || token != h.request.credential.Token {
 		h.fail("unexpectedly arrived at %s, for %s, with token %q", conn.to.Name, s.Method().Path, token)
 		return
 	}

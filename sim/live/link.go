@@ -41,7 +41,7 @@ type link struct {
 }
 
 func (s *session) start(stream *frontend.Stream) {
-	m, caller := stream.Method().Owner.(*frontend.Method), frontend.Caller(stream, s.conn.host.name)
+	m, caller := stream.Method(), frontend.Caller(stream, s.conn.host.name)
 	l := &link{session: s, host: s.conn.host, stream: stream, method: m, startTime: s.Now(),
 		summary: path.Base(m.Path)}
 	s.links = append(s.links, l)

@@ -34,7 +34,7 @@ func (c *Cluster) restart(s *cluster.Replica) {
 	}
 	se.After(0, func() {
 		for _, session := range se.sessions {
-			session.front.RPC.Shutdown(se.Now())
+			session.front.Shutdown(se.Now())
 		}
 		deadline := se.Now().Add(requestTimeout)
 		var poll func()

@@ -20,9 +20,9 @@ type session struct {
 }
 
 func (se *server) accept(co *conn) *session {
-	config := frontend.ConnConfig{Budget: se.api.Budget, Client: co.host.name, Config: frontend.Config{
+	config := frontend.Config{Budget: se.api.Budget, Client: co.host.name,
 		Config: frontend.Windows(), Find: frontend.Find,
-		MaxMessage: frontend.MessageBytes(se.api.Admitter.Limits)}}
+		MaxMessage: frontend.MessageBytes(se.api.Admitter.Limits)}
 	config.MinPingInterval = minPing
 	s := &session{server: se, conn: co}
 	s.front = frontend.NewConn(s, config)
@@ -36,7 +36,7 @@ func (s *session) receive(data []byte) {
 	for _, stream := range s.batch.Streams {
 		s.start(stream)
 	}
-	wakeAt := s.front.RPC.Wake()
+	wakeAt := s.front.Wake()
 	if s.wakeAt != 0 && s.wakeAt <= wakeAt || s.conn.broken {
 		return
 	}
@@ -52,7 +52,7 @@ func (s *session) receive(data []byte) {
 // Flush implements frontend.Transport.
 func (s *session) Flush() {
 	var data []byte
-	for s.front.RPC.Pending() > 0 {
+	for s.front.Pending() > 0 {
 		data = append(data, s.front.Output(nil)...)
 	}
 	if len(data) > 0 || len(s.receipts) > 0 {
@@ -60,7 +60,7 @@ func (s *session) Flush() {
 		s.receipts = nil
 	}
 	s.front.Drained()
-	if s.front.RPC.Err() != nil {
+	if s.front.Err() != nil {
 		s.conn.reset()
 	}
 }

@@ -39,7 +39,7 @@ type CallTransport struct {
 
 	server        *Server
 	stream        ByteStream
-	watch         *WatchEncoder
+	watch         *watchEncoder
 	element       *list.Element   // in Server.longLived
 	growing       *growingRequest // nil unless a message waits for memory
 	address       string          // call.Caller.Address
@@ -80,9 +80,9 @@ func (l *CallTransport) send(m Message) error {
 func (l *CallTransport) Send(response any) error {
 	switch r := response.(type) {
 	case call.RangeResponse:
-		response = Range(HeaderOf(r.Header), r.Result)
+		response = encodeRange(headerOf(r.Header), r.Result)
 	case *call.Chunk:
-		response = Chunk(r, l.server.Member.Status())
+		response = encodeChunk(r, l.server.Member.Status())
 	}
 	if size, next := l.server.Codec.Chunked(response); next != nil {
 		return l.send(Chunked(size, next))
@@ -98,13 +98,13 @@ func (l *CallTransport) Send(response any) error {
 // thousands of watchers may get one event.
 func (l *CallTransport) SendWatchResponses(responses []watch.Response) (taken int, _ error) {
 	if l.watch == nil {
-		l.watch = new(WatchEncoder)
+		l.watch = new(watchEncoder)
 	}
 	s := l.server.Member.Status()
 	h := Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
 	if !l.buffered && len(responses) > 1 {
-		if data, n := l.watch.EncodeSmall(l.server.Codec, h, responses); n > 0 {
-			return n, l.send(Framed(data))
+		if data, n := l.watch.encodeSmall(l.server.Codec, h, responses); n > 0 {
+			return n, l.send(framedMessages(data))
 		}
 	}
 	return 1, l.Send(l.watch.Encode(h, &responses[0]))

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Encoded is a response that is already in wire format.
-type Encoded struct {
+// encoded is a response that is already in wire format.
+type encoded struct {
 	data mem.BufferSlice
 	// lazy replaces data if the response is encoded while it is sent.
 	lazy *lazyMessage
@@ -28,8 +28,8 @@ type Codec struct {
 	Received, Sent atomic.Uint64
 }
 
-// NewCodec returns a new Codec.
-func NewCodec() *Codec { return &Codec{proto: encoding.GetCodecV2("proto")} }
+// newCodec returns a new Codec.
+func newCodec() *Codec { return &Codec{proto: encoding.GetCodecV2("proto")} }
 
 var _ encoding.CodecV2 = (*Codec)(nil)
 
@@ -41,7 +41,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	var data mem.BufferSlice
 	var err error
 	switch m := v.(type) {
-	case *Encoded:
+	case *encoded:
 		if data = m.data; m.lazy != nil {
 			err = errors.New("encode: cannot marshal a chunked message as a whole")
 		}

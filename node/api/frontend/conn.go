@@ -16,7 +16,7 @@ import (
 )
 
 // Transport provides the I/O of a Conn. It passes its input to Conn.Receive, calls that without
-// bytes at RPC.Wake, and writes Conn.Output. No method may wait for the client.
+// bytes at Conn.Wake, and writes Conn.Output. No method may wait for the client.
 type Transport interface {
 	// Lock and Unlock guard the Conn.
 	Lock()
@@ -42,35 +42,45 @@ type Task interface{ Run() }
 // Waker is notified of a change. It must not block.
 type Waker interface{ Wake() }
 
-// ConnConfig configures a Conn.
-type ConnConfig struct {
-	Config
+// Config holds the limits and methods of a connection.
+type Config struct {
+	http2.Config
+	// MaxMessage limits the size of a request message, in bytes.
+	MaxMessage int
+	// Find returns the method of a path, or nil and grpc-go's error text. If Find is nil, gRPC
+	// requests are treated as plain HTTP.
+	Find func(path string) (m *Method, notFoundMsg string)
+	// HTTP gets the events of requests that are not gRPC, under the lock. If it is nil, they are
+	// refused.
+	HTTP func(*Event)
 	// Budget, if not nil, is charged for headers, uploads and output buffers on behalf of Client.
 	Budget *serve.Budget
 	Client string
-	// HTTP gets the events of requests that are not gRPC, under the lock. See frontend.Config.Plain.
-	HTTP func(*Event)
 }
 
-// Conn is the server side of one connection. Its methods need the transport's lock.
+// Conn is the server side of one connection: gRPC, and plain HTTP, on an http2.Conn. Its methods
+// need the transport's lock.
 type Conn struct {
-	// RPC is the protocol state, for the transport's timer, shutdown and plain HTTP.
-	RPC *RPCConn
+	*http2.Conn
+	transport Transport
+	config    Config
+	maxOutput int // while the budget has memory for large buffers
+	now       port.Instant
 
-	transport             Transport
-	budget                *serve.Budget
-	client                string
-	http                  func(*Event)
-	maxMessage, maxOutput int
+	// requests holds the open requests, indexed by slot.
+	requests []*Request
+	free     []*Request
+	// nextDeadline is a lower bound of all deadlines. It may come from a request that has ended.
+	nextDeadline port.Instant
+	batch        *Batch // set during parse
+	block        []byte // scratch space for header blocks
 
 	streams []*Stream // unordered
 	uploads list.List
 	// uploaded is the progress of all uploads, as a client spreads its bandwidth over them.
 	uploaded int64
 	blocked  map[http2.Stream]Waker // never iterated
-	// inputs lists each heldInput. inputIndex finds them, and is never iterated.
-	inputs     list.List
-	inputIndex map[*Request]*list.Element
+	inputs   list.List              // of *heldInput
 	// buffers is held while the output exceeds smallOutput.
 	buffers serve.Reservation
 	closed  bool
@@ -80,16 +90,13 @@ type Conn struct {
 }
 
 // NewConn returns a connection whose SETTINGS frame is in the output.
-func NewConn(t Transport, config ConnConfig) *Conn {
-	c := &Conn{transport: t, budget: config.Budget, client: config.Client, http: config.HTTP,
-		maxMessage: config.MaxMessage, openedAt: t.Now()}
-	if c.budget != nil {
-		config.Reassembler = (*reassembler)(c)
-		config.Header = c.admitHeader
-		config.StreamMessage = c.admitMessage
+func NewConn(t Transport, config Config) *Conn {
+	if config.Find != nil {
+		config.Lenient = lenient
 	}
-	c.RPC = New(t.Now(), config.Config)
-	c.maxOutput = c.RPC.MaxOutput()
+	c := &Conn{transport: t, config: config, openedAt: t.Now(), now: t.Now(), nextDeadline: never}
+	c.Conn = http2.New(c.now, config.Config)
+	c.maxOutput = c.MaxOutput()
 	return c
 }
 
@@ -97,7 +104,8 @@ func NewConn(t Transport, config ConnConfig) *Conn {
 type Batch struct {
 	// Streams are the new calls. They share no memory with the bytes read.
 	Streams []*Stream
-	events  RPCBatch
+	events  []Event
+	frames  http2.Batch
 }
 
 // Receive handles the client's bytes, if any, and expired deadlines.
@@ -106,20 +114,20 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 	if c.closed {
 		return
 	}
-	c.RPC.Receive(now, b, &batch.events)
-	for i := range batch.events.Events {
-		switch e := &batch.events.Events[i]; {
-		case e.Kind == ConnClosed, e.Request.ID == 0:
-		case e.Request.RPCMethod == nil:
-			c.http(e)
-		case e.Kind != Call && e.Kind != Opened:
-			e.Request.Owner.(*Stream).handleEvent(e)
+	c.parse(now, b, batch)
+	for i := range batch.events {
+		switch e := &batch.events[i]; {
+		case e.Kind == connClosed, e.Request.ID == 0:
+		case e.Request.Method == nil:
+			c.config.HTTP(e)
+		case e.Kind != wholeRequest && e.Kind != streamOpened:
+			e.Request.call.handleEvent(e)
 		case c.accept(e):
-			batch.Streams = append(batch.Streams, e.Request.Owner.(*Stream))
+			batch.Streams = append(batch.Streams, e.Request.call)
 		}
 	}
 	c.wakeBlocked()
-	if c.RPC.Err() != nil {
+	if c.Err() != nil {
 		c.Close()
 	}
 }
@@ -127,27 +135,27 @@ func (c *Conn) Receive(now port.Instant, b []byte, batch *Batch) {
 // accept creates a request's Stream, or ends the request and returns false.
 func (c *Conn) accept(e *Event) bool {
 	r := e.Request
-	s := &Stream{conn: c, request: r, method: r.RPCMethod, deadline: r.Deadline, index: len(c.streams)}
+	s := &Stream{conn: c, request: r, method: r.Method, deadline: r.Deadline, index: len(c.streams)}
 	if r.Encoding != "" {
 		s.compressor = encoding.GetCompressor(r.Encoding)
 	}
 	switch {
-	case !c.RPC.AwaitsResponse(r.Stream): // reset in the same read
-		c.RPC.Drop(r, http2.NoError)
+	case !c.AwaitsResponse(r.Stream): // reset in the same read
+		c.Drop(r, http2.NoError)
 		return false
 	case r.Encoding != "" && s.compressor == nil:
 		const unknown = "grpc: Decompressor is not installed for grpc-encoding %q"
-		c.RPC.Finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
+		c.finish(r, status.Newf(codes.Unimplemented, unknown, r.Encoding), nil)
 		return false
-	case e.Kind == Call:
-		s.single = inboundMessage{data: e.Data, compressed: e.Compressed}
+	case e.Kind == wholeRequest:
+		s.single = inboundMessage{data: e.Data, compressed: e.compressed}
 		s.hasSingle = true
 		s.recvErr = io.EOF
-		if u, ok := r.Owner.(*upload); ok {
-			s.memory = u.complete()
+		if r.upload != nil {
+			s.memory = r.upload.complete()
 		}
 	}
-	r.Owner = s
+	r.call = s
 	c.streams = append(c.streams, s)
 	return true
 }
@@ -205,7 +213,12 @@ const (
 
 // Output returns the bytes to write, in exchange for an empty buffer.
 func (c *Conn) Output(empty []byte) []byte {
-	b := c.RPC.Output(empty)
+	b := c.Conn.Output(empty)
+	if empty == nil && c.Open() == 0 {
+		c.requests = nil
+		c.free = nil
+		c.block = nil
+	}
 	c.wakeBlocked()
 	return b
 }
@@ -213,49 +226,55 @@ func (c *Conn) Output(empty []byte) []byte {
 // Drained must be called when all output is written.
 func (c *Conn) Drained() {
 	c.buffers.Release()
-	c.RPC.SetMaxOutput(c.maxOutput)
+	c.SetMaxOutput(c.maxOutput)
 }
 
 // Trim frees the buffers of an idle connection without output.
 func (c *Conn) Trim() {
-	c.RPC.Output(nil)
+	c.Output(nil)
 	c.streams = slices.Clone(c.streams)
 }
 
 // HasLargeBuffers reports whether the transport may use buffers of LargeOutputBytes.
-func (c *Conn) HasLargeBuffers() bool { return c.budget == nil || c.buffers.Held() }
+func (c *Conn) HasLargeBuffers() bool { return c.config.Budget == nil || c.buffers.Held() }
 
-// SendWindow returns how many of a stream's remaining bytes it may send now.
-func (c *Conn) SendWindow(id http2.Stream, remaining int) int {
-	available := min(remaining, c.RPC.SendWindow(id), maxWriteBytes.Get())
-	if c.HasLargeBuffers() || c.RPC.Pending()+available <= smallOutput {
+// Sendable returns how many of a stream's remaining bytes it may send now.
+func (c *Conn) Sendable(id http2.Stream, remaining int) int {
+	available := min(remaining, c.SendWindow(id), maxWriteBytes.Get())
+	if c.HasLargeBuffers() || c.Pending()+available <= smallOutput {
 		return available
 	}
 	claim := serve.Claim{Share: serve.Buffers, Bytes: 2 * LargeOutputBytes, Mode: serve.IfSpare}
-	if !c.closed && c.budget.Reserve(&c.buffers, claim) {
+	if !c.closed && c.config.Budget.Reserve(&c.buffers, claim) {
 		return available
 	}
-	c.RPC.SetMaxOutput(min(c.maxOutput, smallOutput))
-	return min(available, c.RPC.SendWindow(id))
+	c.SetMaxOutput(min(c.maxOutput, smallOutput))
+	return min(available, c.SendWindow(id))
 }
 
-// Await wakes w once the stream can send or has ended.
-func (c *Conn) Await(id http2.Stream, w Waker) {
+// WakeWhenWritable wakes w once the stream can send or has ended.
+func (c *Conn) WakeWhenWritable(id http2.Stream, w Waker) {
 	if c.blocked == nil {
 		c.blocked = map[http2.Stream]Waker{}
 	}
 	c.blocked[id] = w
-	c.RPC.Await(id)
+	c.Await(id)
 }
 
 func (c *Conn) wakeBlocked() {
 	if len(c.blocked) == 0 {
 		return
 	}
-	for _, id := range c.RPC.Writable() {
+	for _, id := range c.Writable() {
 		if w := c.blocked[id]; w != nil {
 			delete(c.blocked, id)
 			w.Wake()
 		}
 	}
+}
+
+// Receiving reports whether a request may still begin, or has begun and is not delivered yet.
+func (c *Conn) Receiving() bool {
+	return c.Conn.Receiving() ||
+		slices.ContainsFunc(c.requests, func(r *Request) bool { return r != nil && !r.delivered })
 }

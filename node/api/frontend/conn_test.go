@@ -102,7 +102,7 @@ func TestReceive_ResetsBeforeAndAfterTheCallWasTold(t *testing.T) {
 	s.answer = nil
 	c.Call(5, one, "c")
 	c.WriteRSTStream(5, xhttp2.ErrCodeCancel)
-	if got, want := s.exchange(c), `call 5 "c"; 7 after its end`; got != want {
+	if got, want := s.exchange(c), `call 5 "c"; 2 after its end`; got != want {
 		t.Errorf("%s", got)
 	}
 	// What was reset leaves nothing behind for later ones.
@@ -122,10 +122,10 @@ func TestDrop_OfARequestThatIsOverDoesNothing(t *testing.T) {
 	c.Call(1, one, "a")
 	s.exchange(c)
 	r := waits[0]
-	s.Reply(r, []byte("a"))
+	s.reply(r, []byte("a"))
 	s.Drop(r, http2.NoError)
-	s.Finish(r, status.New(codes.Internal, ""), nil)
-	s.Header(r, nil)
+	s.finish(r, status.New(codes.Internal, ""), nil)
+	s.respond(r, nil)
 	clear(s.open)
 	c.Call(3, one, "b")
 	c.Call(5, one, "c")
@@ -133,8 +133,8 @@ func TestDrop_OfARequestThatIsOverDoesNothing(t *testing.T) {
 	if waits[1] == waits[2] {
 		t.Fatal("two requests have the same memory")
 	}
-	s.Reply(waits[1], []byte("b"))
-	s.Reply(waits[2], []byte("c"))
+	s.reply(waits[1], []byte("b"))
+	s.reply(waits[2], []byte("c"))
 	c.Read(s.Output(nil))
 	for id, text := range map[uint32]string{1: "a", 3: "b", 5: "c"} {
 		want := "the usual header, " + text
@@ -155,8 +155,8 @@ func TestGone_AnswersToWhatWasInFlightAreDropped(t *testing.T) {
 	if got, want := s.exchange(c), `call 1 "a"; call 3 "b"; gone`; got != want {
 		t.Errorf("%s", got)
 	}
-	s.Reply(waits[0], []byte("a"))
-	s.Finish(waits[1], status.New(codes.OK, ""), nil)
+	s.reply(waits[0], []byte("a"))
+	s.finish(waits[1], status.New(codes.OK, ""), nil)
 	if out := s.Output(nil); len(out) > 0 {
 		t.Errorf("%q", out)
 	}
@@ -200,7 +200,7 @@ func TestDeadline_EndsWhatIsInFlight(t *testing.T) {
 	if got := s.exchange(c); got != "" || c.Responses[3].String() != "reset CANCEL" {
 		t.Errorf("%s; %v", got, c.Responses[3])
 	}
-	s.end(waits[1], func() { s.Reply(waits[1], []byte("c")) })
+	s.end(waits[1], func() { s.reply(waits[1], []byte("c")) })
 	s.now = s.now.Add(time.Second)
 	if got := s.exchange(c); got != "" || !strings.Contains(c.Responses[5].String(), "grpc-status=0") {
 		t.Errorf("%s; %v", got, c.Responses[5])
@@ -216,10 +216,10 @@ func TestDeadline_WithinAMessageIsAReset(t *testing.T) {
 	s.answer = func(r *Request, begun []byte) {
 		if len(begun) > 0 {
 			p := Prefix(100, false)
-			s.Header(r, nil)
+			s.respond(r, nil)
 			s.Data(r.Stream, false, p[:], begun)
 		}
-		s.end(r, func() { s.Finish(r, status.New(codes.DeadlineExceeded, ""), nil) })
+		s.end(r, func() { s.finish(r, status.New(codes.DeadlineExceeded, ""), nil) })
 	}
 	c.Call(1, one, "a part", "grpc-timeout", "10m")
 	c.Call(3, one, "", "grpc-timeout", "10m")
@@ -252,7 +252,7 @@ func TestField_BinaryValuesAreAsTheyCame(t *testing.T) {
 }
 
 func TestPlain_RequestsArePassedOnAsTheyCome(t *testing.T) {
-	c, s := newClient(t), newServer(t, Config{Plain: true})
+	c, s := newClient(t), newServer(t, Config{HTTP: ignoreHTTP})
 	c.Headers(1, true, ":method", "GET", ":scheme", "http", ":path", "/health", ":authority", "a")
 	c.Headers(3, false, ":method", "POST", ":scheme", "http", ":path", "/v3", ":authority", "a", "content-type", "application/json")
 	c.WriteData(3, false, []byte("{"))
@@ -323,7 +323,7 @@ func TestWindows_AreOpenedForAllThatIsTaken(t *testing.T) {
 	} {
 		c, s := newClient(t), newServer(t, Config{MaxMessage: len(long) + 1, Config: http2.Config{StreamWindow: window, ConnWindow: window}})
 		s.answer = func(r *Request, _ []byte) {
-			s.end(r, func() { s.Finish(r, status.New(codes.OK, ""), nil) })
+			s.end(r, func() { s.finish(r, status.New(codes.OK, ""), nil) })
 		}
 		s.exchange(c)
 		for i := range uint32(20) {
@@ -345,7 +345,7 @@ func TestWindows_StayClosedWhileTheOwnerIsBusy(t *testing.T) {
 	c, s := newClient(t), newServer(t, Config{MaxMessage: 200_000, Config: http2.Config{StreamWindow: window}})
 	room, sent := window, 0
 	next := message(strings.Repeat("x", 150_000))
-	var in RPCBatch
+	var in Batch
 	var size, messages int
 	var r *Request
 	c.Begin(1, false, many)
@@ -358,9 +358,9 @@ func TestWindows_StayClosedWhileTheOwnerIsBusy(t *testing.T) {
 				next = message(strings.Repeat("x", 150_000))
 			}
 		}
-		s.Receive(1, c.Sent(), &in)
-		for _, e := range in.Events {
-			if r = e.Request; e.Kind == StreamMessage {
+		s.parse(1, c.Sent(), &in)
+		for _, e := range in.events {
+			if r = e.Request; e.Kind == streamMessage {
 				messages++
 				size += e.Size
 			}
@@ -378,7 +378,7 @@ func TestWindows_StayClosedWhileTheOwnerIsBusy(t *testing.T) {
 
 // An owner may end a request without a look at what has come with it.
 func TestWindows_AreOpenedForWhatNobodyHasRead(t *testing.T) {
-	c, s := newClient(t), newServer(t, Config{Plain: true, Config: http2.Config{StreamWindow: 1, ConnWindow: 1}})
+	c, s := newClient(t), newServer(t, Config{HTTP: ignoreHTTP, Config: http2.Config{StreamWindow: 1, ConnWindow: 1}})
 	for i := range uint32(20) {
 		id := 4*i + 1
 		c.Begin(id, false, many)
@@ -386,10 +386,10 @@ func TestWindows_AreOpenedForWhatNobodyHasRead(t *testing.T) {
 		c.Data(id, false, message("x")[:3])
 		c.Headers(id+2, false, ":method", "PUT", ":scheme", "http", ":path", "/", ":authority", "a")
 		c.Data(id+2, false, make([]byte, 16_000))
-		var in RPCBatch
-		s.Receive(1, c.Sent(), &in)
-		for _, e := range in.Events {
-			if e.Kind == Opened || e.Kind == Plain {
+		var in Batch
+		s.parse(1, c.Sent(), &in)
+		for _, e := range in.events {
+			if e.Kind == streamOpened || e.Kind == Plain {
 				s.Drop(e.Request, http2.Cancel)
 			}
 			s.Consumed(e.Request.Stream, e.Size) // too late to count
@@ -397,7 +397,7 @@ func TestWindows_AreOpenedForWhatNobodyHasRead(t *testing.T) {
 		if err := s.Err(); err != nil || s.Open() > 0 {
 			t.Fatalf("request %d: %v; %d are open", i, err, s.Open())
 		}
-		s.RPCConn.Output(nil)
+		s.Conn.Output(nil)
 	}
 }
 

@@ -25,10 +25,10 @@ type conversation struct {
 	testing.TB
 	p      *http2test.Program
 	client *http2test.Client
-	c      *RPCConn
+	c      *Conn
 	cut    int // the most bytes that come at a time
 	now    port.Instant
-	in     RPCBatch
+	in     Batch
 	asked  map[uint32]*asked
 	open   []*owned // requests that the owner has to end
 	all    map[uint32]*owned
@@ -69,7 +69,8 @@ const testPingTimeout = 10 * time.Second // for answers to pings
 
 func newConversation(t testing.TB, program []byte) *conversation {
 	p := http2test.NewProgram(program)
-	config := Config{MaxMessage: http2test.OneOf(p, maxMessage, 100_000), Find: find, Plain: p.Chance(128),
+	config := Config{MaxMessage: http2test.OneOf(p, maxMessage, 100_000), Find: find,
+		HTTP: map[bool]func(*Event){true: ignoreHTTP}[p.Chance(128)],
 		Config: http2.Config{MaxStreams: 5, MaxOutput: http2test.OneOf(p, 1000, 100, 100_000),
 			StreamWindow: http2test.OneOf(p, 1, 200_000), ConnWindow: http2test.OneOf(p, 1, 200_000),
 			PingAfter: time.Minute, PingTimeout: testPingTimeout}}
@@ -77,7 +78,7 @@ func newConversation(t testing.TB, program []byte) *conversation {
 	if !legal {
 		config.MaxQueuedBytes = http2test.OneOf(p, 3000, 100_000)
 	}
-	return &conversation{TB: t, p: p, c: New(1, config), now: 1, cut: http2test.OneOf(p, 1<<20, 1000, 30, 1),
+	return &conversation{TB: t, p: p, c: NewConn(new(manual), config), now: 1, cut: http2test.OneOf(p, 1<<20, 1000, 30, 1),
 		client: http2test.NewClient(t, p, legal), asked: map[uint32]*asked{}, all: map[uint32]*owned{}}
 }
 
@@ -227,14 +228,14 @@ func (k *conversation) write() {
 
 func (k *conversation) receive(piece []byte) {
 	k.ended = false
-	k.c.Receive(k.now, piece, &k.in)
-	for _, e := range k.in.Events { // the owner may answer a late request before it hears of that
-		if e.Kind == DeadlineExceeded && k.isRight(e, nil, nil) && k.all[e.Request.ID] != nil {
+	k.c.parse(k.now, piece, &k.in)
+	for _, e := range k.in.events { // the owner may answer a late request before it hears of that
+		if e.Kind == deadlineExceeded && k.isRight(e, nil, nil) && k.all[e.Request.ID] != nil {
 			k.all[e.Request.ID].lost = true
 		}
 	}
-	for _, e := range k.in.Events {
-		if e.Kind == ConnClosed {
+	for _, e := range k.in.events {
+		if e.Kind == connClosed {
 			return
 		}
 		k.hear(e)
@@ -257,7 +258,7 @@ func (k *conversation) hear(e Event) {
 		return
 	}
 	o := k.all[id]
-	begins := e.Kind == Call || e.Kind == Opened || e.Kind == Plain
+	begins := e.Kind == wholeRequest || e.Kind == streamOpened || e.Kind == Plain
 	if begins != (o == nil) || o != nil && (o.over || o.silent || o.Request != e.Request) || id > k.client.LastServed {
 		k.Fatalf("an event of kind %d for stream %d: %+v", e.Kind, id, o)
 	}
@@ -267,35 +268,35 @@ func (k *conversation) hear(e Event) {
 		k.all[id] = o
 	}
 	o.owed += e.Size
-	if e.Kind == Call || e.Kind == StreamMessage {
+	if e.Kind == wholeRequest || e.Kind == streamMessage {
 		o.heard++
 	}
 	if k.client.Legal && !k.isRight(e, o, k.asked[id]) {
 		k.Fatalf("an event of kind %d with %d bytes for stream %d: %+v", e.Kind, len(e.Data), id, o)
 	}
-	o.silent = e.Kind == Aborted || e.Kind == DeadlineExceeded
+	o.silent = e.Kind == Aborted || e.Kind == deadlineExceeded
 	o.lost = o.lost || o.silent
 }
 
 // isRight says whether an event tells what the client has done.
 func (k *conversation) isRight(e Event, o *owned, a *asked) bool {
 	switch e.Kind {
-	case Call, StreamMessage:
+	case wholeRequest, streamMessage:
 		if a.raw {
 			return true
 		}
-		if o.heard > len(a.messages) || e.Kind == Call && (len(a.messages) != 1 || !a.Ended) {
+		if o.heard > len(a.messages) || e.Kind == wholeRequest && (len(a.messages) != 1 || !a.Ended) {
 			return false
 		}
 		m := a.messages[o.heard-1]
-		return m.compressed == e.Compressed && bytes.Equal(m.text, e.Data)
-	case Closed:
+		return m.compressed == e.compressed && bytes.Equal(m.text, e.Data)
+	case halfClosed:
 		return a.Ended && (a.raw || o.heard == len(a.messages))
-	case BadMessage:
+	case badMessage:
 		return a.odd
 	case Aborted:
 		return a.Canceled
-	case DeadlineExceeded:
+	case deadlineExceeded:
 		return e.Request.Deadline != 0 && e.Request.Deadline <= k.now
 	}
 	return true
@@ -335,7 +336,7 @@ func (k *conversation) consume(o *owned, n int) {
 
 // tell answers by a message, with more to come.
 func (k *conversation) tell(o *owned, n int) {
-	k.c.Header(o.Request, nil)
+	k.c.respond(o.Request, nil)
 	prefix, text := Prefix(n, false), content(o.id+1, len(o.said), n)
 	o.said = append(append(o.said, prefix[:]...), text...)
 	k.c.Data(o.Stream, false, prefix[:], text[:n/2], text[n/2:])
@@ -346,7 +347,7 @@ func (k *conversation) tell(o *owned, n int) {
 func (k *conversation) answer(o *owned) {
 	prefix, text := Prefix(90, false), content(o.id+1, len(o.said), 90)
 	o.said = append(append(o.said, prefix[:]...), text...)
-	k.end(o, func() { k.c.Reply(o.Request, text[:1], text[1:]) })
+	k.end(o, func() { k.c.reply(o.Request, text[:1], text[1:]) })
 	clear(text)
 }
 
@@ -354,7 +355,7 @@ func (k *conversation) answer(o *owned) {
 func (k *conversation) finish(o *owned, code codes.Code) {
 	o.code = code
 	k.end(o, func() {
-		k.c.Finish(o.Request, status.New(code, "100%"), []hpack.HeaderField{{Name: "a-bin", Value: "\x00"}})
+		k.c.finish(o.Request, status.New(code, "100%"), []hpack.HeaderField{{Name: "a-bin", Value: "\x00"}})
 	})
 }
 

@@ -21,7 +21,7 @@ func TestCodec_WatchResponseIsWhatAClientReads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	encoder := &WatchEncoder{}
+	encoder := &watchEncoder{}
 	encoded := encoder.Encode(Header{Cluster: 1, Member: 2, Term: 3}, &watch.Response{Revision: 500, Events: events})
 	read := &pb.WatchResponse{}
 	if err := proto.Unmarshal(encoded.data.Materialize(), read); err != nil {

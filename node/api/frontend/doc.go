@@ -9,23 +9,19 @@
 //
 // # Framing
 //
-// An RPCConn splits request bodies into messages, tracks deadlines, and writes headers, messages
-// and statuses. Its caller, or owner, implements the methods. It is not safe for concurrent use.
+// A Conn splits request bodies into messages, tracks deadlines, and writes headers, messages and
+// statuses. A call of a method without client streaming gets its Stream once its request is
+// complete; the Conn responds to earlier errors itself. A client-streaming call gets it at once.
 //
-// A request to a method without client streaming is delivered once, when it is complete (Call).
-// The RPCConn responds to earlier errors itself. A client-streaming request is delivered at once
-// (Opened), followed by each message. Other HTTP requests are passed through (Plain) if
-// Config.Plain is set.
-//
-// The owner must end each delivered request exactly once, with Reply, Finish or Drop, even after
-// Aborted or DeadlineExceeded. For a Plain request it may also use the methods of http2.Conn. It
-// must not use the Request afterwards, as the memory is reused.
+// Other HTTP requests go to Config.HTTP, as Events. It responds with the methods of http2.Conn, and
+// must end each Request exactly once, with Forget or Drop, even after Aborted. It must not use the
+// Request afterwards, as the memory is reused.
 //
 // # Encoding
 //
 // A Codec has hand-written protobuf code for the hot path: puts, ranges, lease keep-alives and
 // watch responses. It is wire-compatible with any protobuf library. Other messages use gRPC's
-// codec. Services use a Codec for all messages, and may pass it pre-encoded responses (Encoded).
+// codec. Services use a Codec for all messages, and may pass it pre-encoded responses (encoded).
 //
-// A Codec is safe for concurrent use. A WatchEncoder belongs to one stream.
+// A Codec is safe for concurrent use. A watchEncoder belongs to one stream.
 package frontend

@@ -23,7 +23,7 @@ func TestEncoders_WriteEveryFieldAsProtobufDoes(t *testing.T) {
 	check := func(want proto.Message, response any) {
 		t.Helper()
 		name := want.ProtoReflect().Descriptor().Name()
-		data, err := NewCodec().Marshal(response)
+		data, err := newCodec().Marshal(response)
 		if got := data.Materialize(); err != nil || !bytes.Equal(got, marshal(t, want)) {
 			t.Errorf("%s: error %v\n got %x\nwant %x\nwhich is %v",
 				name, err, got, marshal(t, want), want)
@@ -59,9 +59,9 @@ func TestEncoders_WriteEveryFieldAsProtobufDoes(t *testing.T) {
 	}
 	ranged := filled(&pb.RangeResponse{Count: 2}, header)
 	ranged.Kvs[0] = filled(result.Response().GetKvs()[0], header)
-	check(ranged, Range(HeaderOf(ranged.Header), result))
+	check(ranged, encodeRange(headerOf(ranged.Header), result))
 	chunk := &call.Chunk{Result: result, Last: true, Revision: header.Revision, Count: 2, More: true}
-	check(filled(&pb.RangeStreamResponse{RangeResponse: ranged}, header), Chunk(chunk, status))
+	check(filled(&pb.RangeStreamResponse{RangeResponse: ranged}, header), encodeChunk(chunk, status))
 
 	events := updateAndDelete(t, member, "a", lease)
 	watched := filled(&pb.WatchResponse{}, header)
@@ -72,7 +72,7 @@ func TestEncoders_WriteEveryFieldAsProtobufDoes(t *testing.T) {
 	filled(update.Kv, header)
 	filled(update.PrevKv, header)
 	update.Type = 0
-	check(watched, new(WatchEncoder).Encode(HeaderOf(watched.Header), &watch.Response{
+	check(watched, new(watchEncoder).Encode(headerOf(watched.Header), &watch.Response{
 		Revision: header.Revision, WatchID: watched.WatchId, Created: true, Canceled: true,
 		Fragment: true, CompactRevision: watched.CompactRevision, CancelReason: watched.CancelReason,
 		Events: events}))

@@ -62,7 +62,7 @@ func (c *echoConn) read(buffer []byte, batch *Batch) {
 	c.unread = append(c.unread, c.client.Output()...)
 	n := copy(buffer[:1+c.rng.Intn(1<<c.rng.Intn(17))], c.unread)
 	c.unread = c.unread[n:]
-	c.server.Receive(0, buffer[:n], batch)
+	c.server.Receive(1, buffer[:n], batch)
 	c.streams = append(c.streams, batch.Streams...)
 	mark.Recycle(buffer[:n])
 }
@@ -132,8 +132,8 @@ func TestFraming_NeverChangesAResult(t *testing.T) {
 func runFraming(t *testing.T, seed uint64) {
 	const calls, maxSteps = 60, 1_000_000
 	rng, host := prng.New(seed, "framing"), new(manual)
-	config := ConnConfig{
-		Config: Config{Config: Windows(), Find: Find, MaxMessage: 1 << 20},
+	config := Config{
+		Config: Windows(), Find: Find, MaxMessage: 1 << 20,
 		Budget: serve.NewBudget(serve.BudgetConfig{Host: host, Bytes: 1 << 30}),
 	}
 	conns := make([]*echoConn, 3)

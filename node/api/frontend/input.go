@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"container/list"
 	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -37,42 +36,42 @@ func (in *heldInput) bytes() int64 {
 	return bytes
 }
 
-// admitHeader is frontend.Config.Header. It drops large metadata that no call reads, and charges the
-// rest.
-func (c *Conn) admitHeader(r *Request) (held bool, refusal *status.Status) {
-	if headerBytes(r) <= freeHeaderBytes {
-		return false, nil
+// admitHeader drops large metadata that no call reads, and charges the rest. It returns false if it
+// has refused the request.
+func (c *Conn) admitHeader(r *Request, httpStatus string) bool {
+	if c.config.Budget == nil || headerBytes(r) <= freeHeaderBytes {
+		return true
 	}
-	if r.RPCMethod != nil && Lookup(r.RPCMethod.Path) != nil {
-		r.Head.Fields = slices.DeleteFunc(r.Head.Fields, isUnusedMetadata)
+	if r.Method != nil && r.Method.IsAPI() {
+		r.fields = slices.DeleteFunc(r.fields, isUnusedMetadata)
+		r.Head.Fields = r.fields
 	}
 	bytes := headerBytes(r) - freeHeaderBytes
-	if bytes <= 0 {
-		return false, nil
+	if bytes <= 0 || c.config.Budget.ReserveInput(&c.inputOf(r).header, int64(bytes), c.config.Client) {
+		return true
 	}
-	if !c.budget.ReserveInput(&c.inputOf(r).header, int64(bytes), c.client) {
-		return true, statusNoMemory
-	}
-	return true, nil
+	c.refuse(r, httpStatus, statusNoMemory.Code(), statusNoMemory.Message())
+	return false
 }
 
-// admitMessage is frontend.Config.StreamMessage. Flow control does not bound a single message.
-func (c *Conn) admitMessage(r *Request, size int) (held bool, refusal *status.Status) {
-	if size <= freeMessageBytes {
-		return false, nil
+// admitMessage charges a message of a client stream, at its length prefix. Flow control does not
+// bound a single message.
+func (c *Conn) admitMessage(r *Request, size int) (refusal *status.Status) {
+	if c.config.Budget == nil || size <= freeMessageBytes {
+		return nil
 	}
 	var memory serve.Reservation
-	if !c.budget.ReserveInput(&memory, int64(size), c.client) {
-		return false, statusNoMemory
+	if !c.config.Budget.ReserveInput(&memory, int64(size), c.config.Client) {
+		return statusNoMemory
 	}
 	in := c.inputOf(r)
 	in.messages = append(in.messages, memory)
-	return true, nil
+	return nil
 }
 
 // releaseMessage is called when a stream's call takes its next message.
 func (c *Conn) releaseMessage(r *Request, size int) {
-	if size > freeMessageBytes && c.inputIndex[r] != nil {
+	if size > freeMessageBytes && r.input != nil {
 		in := c.inputOf(r)
 		in.messages[0].Release()
 		in.messages = in.messages[1:]
@@ -81,22 +80,18 @@ func (c *Conn) releaseMessage(r *Request, size int) {
 
 // inputOf returns a request's heldInput, which it creates if necessary.
 func (c *Conn) inputOf(r *Request) *heldInput {
-	if c.inputIndex == nil {
-		c.inputIndex = map[*Request]*list.Element{}
+	if r.input == nil {
+		r.input = c.inputs.PushBack(&heldInput{request: r})
 	}
-	if c.inputIndex[r] == nil {
-		c.inputIndex[r] = c.inputs.PushBack(&heldInput{request: r})
-	}
-	return c.inputIndex[r].Value.(*heldInput)
+	return r.input.Value.(*heldInput)
 }
 
 func (c *Conn) releaseInput(r *Request) {
-	e := c.inputIndex[r]
-	if e == nil {
+	if r.input == nil {
 		return
 	}
-	delete(c.inputIndex, r)
-	in := c.inputs.Remove(e).(*heldInput)
+	in := c.inputs.Remove(r.input).(*heldInput)
+	r.input = nil
 	in.header.Release()
 	for i := range in.messages {
 		in.messages[i].Release()
@@ -115,7 +110,7 @@ func headerBytes(r *Request) int {
 func isUnusedMetadata(f hpack.HeaderField) bool {
 	switch f.Name {
 	case rpctypes.TokenFieldNameGRPC, rpctypes.TokenFieldNameSwagger,
-		"content-type", "grpc-encoding": // frontend.Request refers to these two
+		"content-type", "grpc-encoding": // Request refers to these two
 		return false
 	}
 	return f.Size() > maxMetadataBytes

@@ -34,7 +34,7 @@ func hasManySmallKVs(r *mvcc.RangeResult) bool {
 // Chunked returns the size of a lazily encoded message, and a function that returns its next
 // chunk. If next is nil, use Marshal.
 func (c *Codec) Chunked(v any) (size int, next func() ([]byte, error)) {
-	m, ok := v.(*Encoded)
+	m, ok := v.(*encoded)
 	if !ok || m.lazy == nil {
 		return 0, nil
 	}
@@ -42,8 +42,8 @@ func (c *Codec) Chunked(v any) (size int, next func() ([]byte, error)) {
 	return m.lazy.size, m.lazy.next
 }
 
-func (r *lazyRange) encoded() *Encoded {
-	return &Encoded{lazy: &lazyMessage{len(r.before) + r.result.Size() + len(r.after), r.next}}
+func (r *lazyRange) encoded() *encoded {
+	return &encoded{lazy: &lazyMessage{len(r.before) + r.result.Size() + len(r.after), r.next}}
 }
 
 func (r *lazyRange) next() (_ []byte, err error) {

@@ -25,8 +25,8 @@ func Buffered(data mem.BufferSlice) Message {
 	return Message{data: data, rest: data, remaining: data.Len()}
 }
 
-// Framed is Buffered for several messages, each with its Prefix. They cannot be compressed.
-func Framed(data mem.BufferSlice) Message {
+// framedMessages is Buffered for several messages, each with its Prefix. They cannot be compressed.
+func framedMessages(data mem.BufferSlice) Message {
 	m := Buffered(data)
 	m.framed = true
 	return m

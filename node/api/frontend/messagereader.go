@@ -29,12 +29,11 @@ type messageReader struct {
 	// ended.
 	awaitingEnd, compressed bool
 	done                    bool // further input is discarded
-	gathered                bool // Reassembler.Forget is due
 }
 
 // read processes a chunk of a gRPC request body. b is borrowed from the transport, which reuses
 // it for other connections. So every message is copied here, and no other code need copy one.
-func (c *RPCConn) read(r *Request, b []byte, end bool) {
+func (c *Conn) read(r *Request, b []byte, end bool) {
 	m := &r.reader
 	m.held += len(b)
 	for len(b) > 0 && !m.done {
@@ -58,7 +57,7 @@ func (c *RPCConn) read(r *Request, b []byte, end bool) {
 			continue
 		}
 		n := min(missing, len(b))
-		reserved, refusal := c.gather(r)
+		reserved, refusal := c.reserveUpload(r, len(m.message), m.size)
 		if refusal != nil {
 			c.failRead(r, refusal)
 			return
@@ -76,14 +75,6 @@ func (c *RPCConn) read(r *Request, b []byte, end bool) {
 	case m.unconsumed == 0:
 		c.consumeHeld(r)
 	}
-}
-
-func (c *RPCConn) gather(r *Request) (reserved bool, refusal *status.Status) {
-	if !r.RPCMethod.SingleRequest || c.config.Reassembler == nil {
-		return true, nil
-	}
-	r.reader.gathered = true
-	return c.config.Reassembler.Reserve(r, len(r.reader.message), r.reader.size)
 }
 
 // growthFactor is the growth of a message buffer. A length prefix alone cannot cause a large
@@ -104,11 +95,11 @@ func (m *messageReader) appendChunk(chunk []byte, reserved bool) {
 }
 
 // validatePrefix returns an error status if the message must not be read.
-func (c *RPCConn) validatePrefix(r *Request) *status.Status {
+func (c *Conn) validatePrefix(r *Request) *status.Status {
 	m := &r.reader
 	size := binary.BigEndian.Uint32(m.prefix[1:])
 	switch {
-	case r.RPCMethod.SingleRequest && m.awaitingEnd:
+	case r.Method.SingleRequest && m.awaitingEnd:
 		return status.New(codes.Internal, "cardinality violation: received multiple request messages for non-client-streaming RPC")
 	case uint64(size) > uint64(c.config.MaxMessage):
 		return status.Newf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, c.config.MaxMessage)
@@ -116,28 +107,26 @@ func (c *RPCConn) validatePrefix(r *Request) *status.Status {
 		return status.Newf(codes.Internal, "grpc: received unexpected payload format %d", m.prefix[0])
 	case m.prefix[0] == 1 && r.Encoding == "":
 		return status.New(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
-	case !r.RPCMethod.SingleRequest && c.config.StreamMessage != nil:
-		held, refusal := c.config.StreamMessage(r, int(size))
-		m.gathered = m.gathered || held
-		return refusal
+	case !r.Method.SingleRequest:
+		return c.admitMessage(r, int(size))
 	}
 	return nil
 }
 
 // completeMessage handles a complete message. trailing is the number of bytes received after it,
 // and end reports whether they end the body.
-func (c *RPCConn) completeMessage(r *Request, message []byte, trailing int, end bool) {
+func (c *Conn) completeMessage(r *Request, message []byte, trailing int, end bool) {
 	m := &r.reader
 	m.prefixRead = 0
 	m.compressed = m.prefix[0] == 1
 	switch {
-	case !r.RPCMethod.SingleRequest:
+	case !r.Method.SingleRequest:
 		size := m.held - trailing
-		c.emit(Event{Kind: StreamMessage, Request: r, Data: message, Compressed: m.compressed, Size: size})
+		c.emit(Event{Kind: streamMessage, Request: r, Data: message, compressed: m.compressed, Size: size})
 		m.unconsumed += size
 		m.held = trailing
 		m.message = nil
-	case r.RPCMethod.Unary, end && trailing == 0:
+	case r.Method.Unary, end && trailing == 0:
 		c.emitCall(r, message)
 	default: // END_STREAM is in a later frame
 		m.awaitingEnd = true
@@ -146,22 +135,22 @@ func (c *RPCConn) completeMessage(r *Request, message []byte, trailing int, end 
 }
 
 // emitCall delivers a request to a SingleRequest method.
-func (c *RPCConn) emitCall(r *Request, message []byte) {
+func (c *Conn) emitCall(r *Request, message []byte) {
 	c.consumeHeld(r)
 	r.delivered = true
 	r.reader.done = true
 	r.reader.message = nil
-	c.emit(Event{Kind: Call, Request: r, Data: message, Compressed: r.reader.compressed})
+	c.emit(Event{Kind: wholeRequest, Request: r, Data: message, compressed: r.reader.compressed})
 }
 
 // handleEndStream handles the client's half-close.
-func (c *RPCConn) handleEndStream(r *Request) {
+func (c *Conn) handleEndStream(r *Request) {
 	switch m := &r.reader; {
 	case m.prefixRead > 0:
 		c.failRead(r, status.New(codes.Internal, "unexpected EOF"))
-	case !r.RPCMethod.SingleRequest:
+	case !r.Method.SingleRequest:
 		m.done = true
-		c.emit(Event{Kind: Closed, Request: r})
+		c.emit(Event{Kind: halfClosed, Request: r})
 	case m.awaitingEnd:
 		c.emitCall(r, m.message)
 	default:
@@ -171,24 +160,24 @@ func (c *RPCConn) handleEndStream(r *Request) {
 }
 
 // failRead stops reading a request after invalid input.
-func (c *RPCConn) failRead(r *Request, st *status.Status) {
+func (c *Conn) failRead(r *Request, st *status.Status) {
 	c.consumeHeld(r)
 	r.reader.done = true
 	if r.delivered {
-		c.emit(Event{Kind: BadMessage, Request: r, Err: st})
+		c.emit(Event{Kind: badMessage, Request: r, err: st})
 		return
 	}
 	c.refuse(r, "200", st.Code(), st.Message())
 }
 
-func (c *RPCConn) consumeHeld(r *Request) {
+func (c *Conn) consumeHeld(r *Request) {
 	c.Conn.Consumed(r.Stream, r.reader.held)
 	r.reader.held = 0
 }
 
 // Consumed returns n processed bytes to the client's flow-control windows. It does nothing for a
 // request that has ended.
-func (c *RPCConn) Consumed(id http2.Stream, n int) {
+func (c *Conn) Consumed(id http2.Stream, n int) {
 	r := c.find(id)
 	if r == nil {
 		return

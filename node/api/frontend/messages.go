@@ -98,8 +98,8 @@ type Header struct {
 	Revision              int64
 }
 
-// HeaderOf converts a ResponseHeader.
-func HeaderOf(h *pb.ResponseHeader) Header {
+// headerOf converts a ResponseHeader.
+func headerOf(h *pb.ResponseHeader) Header {
 	return Header{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
 }
 
@@ -124,8 +124,8 @@ func (h Header) appendFields(dst []byte) []byte {
 	return pbfield.AppendInt(dst, 4, int64(h.Term))
 }
 
-// Range encodes a RangeResponse around the state machine's pre-encoded key-values.
-func Range(h Header, r *mvcc.RangeResult) *Encoded {
+// encodeRange encodes a RangeResponse around the state machine's pre-encoded key-values.
+func encodeRange(h Header, r *mvcc.RangeResult) *encoded {
 	if r.Packed() || hasManySmallKVs(r) {
 		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
@@ -139,7 +139,7 @@ func Range(h Header, r *mvcc.RangeResult) *Encoded {
 func maxRangeSize(r *mvcc.RangeResult) int { return maxHeaderLen + r.Size() + 2 + 11 }
 
 // Chunk writes a RangeStreamResponse as Range does a RangeResponse.
-func Chunk(c *call.Chunk, s node.Status) *Encoded {
+func encodeChunk(c *call.Chunk, s node.Status) *encoded {
 	if size := c.Size(); size > chunkSize.Get() {
 		before, after := c.Framing(s)
 		return encodeParts(before, c.Result, size, after)
@@ -149,14 +149,14 @@ func Chunk(c *call.Chunk, s node.Status) *Encoded {
 
 // encodePooled encodes a response of at most size bytes. It uses a pooled buffer if the pool has
 // that size.
-func encodePooled(size int, write func([]byte) []byte) *Encoded {
+func encodePooled(size int, write func([]byte) []byte) *encoded {
 	if mem.IsBelowBufferPoolingThreshold(size) || size > chunkSize.Get() {
-		return &Encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
+		return &encoded{data: mem.BufferSlice{mem.SliceBuffer(write(make([]byte, 0, size)))}}
 	}
 	var pool bufferPool
 	buf := pool.Get(size)
 	*buf = write((*buf)[:0])
-	return &Encoded{data: mem.BufferSlice{mem.NewBuffer(buf, pool)}}
+	return &encoded{data: mem.BufferSlice{mem.NewBuffer(buf, pool)}}
 }
 
 func appendRange(b []byte, h Header, r *mvcc.RangeResult) []byte {
@@ -173,7 +173,7 @@ func appendRangeEnd(b []byte, r *mvcc.RangeResult) []byte {
 func encodePut(m *pb.PutResponse) mem.BufferSlice {
 	b := make([]byte, 0, maxHeaderLen)
 	if h := m.GetHeader(); h != nil {
-		b = HeaderOf(h).append(b)
+		b = headerOf(h).append(b)
 	}
 	if kv := m.GetPrevKv(); kv != nil {
 		b = pbfield.BeginMessage(b, 2, proto.Size(kv))
@@ -201,7 +201,7 @@ const maxKeepAliveLen = maxHeaderLen + 2*(1+10)
 func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
 	b = slices.Grow(b, maxKeepAliveLen)
 	if h := m.GetHeader(); h != nil {
-		b = HeaderOf(h).append(b)
+		b = headerOf(h).append(b)
 	}
 	b = pbfield.AppendInt(b, 2, m.GetID())
 	return pbfield.AppendInt(b, 3, m.GetTTL())
@@ -211,7 +211,7 @@ func appendKeepAlive(b []byte, m *pb.LeaseKeepAliveResponse) []byte {
 func encodeSnapshot(m *pb.SnapshotResponse) mem.BufferSlice {
 	b := make([]byte, 0, maxHeaderLen+2*(1+10)+2+len(m.GetVersion()))
 	if h := m.GetHeader(); h != nil {
-		b = HeaderOf(h).append(b)
+		b = headerOf(h).append(b)
 	}
 	b = pbfield.AppendInt(b, 2, int64(m.GetRemainingBytes()))
 	if n := len(m.GetBlob()); n > 0 {

@@ -24,7 +24,7 @@ func marshal(t interface{ Fatal(...any) }, m proto.Message) []byte {
 }
 
 func TestCodec_ReadsPutsAsTheLibraryDoes(t *testing.T) {
-	c := NewCodec()
+	c := newCodec()
 	rapid.Check(t, func(t *rapid.T) {
 		want := &pb.PutRequest{
 			Key: someBytes.Draw(t, "key"), Value: someBytes.Draw(t, "value"), Lease: rapid.Int64().Draw(t, "lease"),
@@ -93,13 +93,13 @@ func TestCodec_ReadsTransactionsAsTheLibraryDoes(t *testing.T) {
 	// What is rare is left to the library.
 	rare := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{}}}}}
 	got := &pb.TxnRequest{}
-	if err := NewCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(marshal(t, rare))}, got); err != nil || !proto.Equal(got, rare) {
+	if err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(marshal(t, rare))}, got); err != nil || !proto.Equal(got, rare) {
 		t.Errorf("got %v, error %v", got, err)
 	}
 }
 
 func TestCodec_ReadsRangesAsTheLibraryDoes(t *testing.T) {
-	c := NewCodec()
+	c := newCodec()
 	rapid.Check(t, func(t *rapid.T) {
 		number := func(name string) int64 { return rapid.Int64().Draw(t, name) }
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
@@ -118,7 +118,7 @@ func TestCodec_ReadsRangesAsTheLibraryDoes(t *testing.T) {
 }
 
 func TestCodec_RenewsAsTheLibraryDoes(t *testing.T) {
-	c := NewCodec()
+	c := newCodec()
 	rapid.Check(t, func(t *rapid.T) {
 		number := func(name string) int64 { return rapid.Int64().Draw(t, name) }
 		want := &pb.LeaseKeepAliveRequest{ID: number("id")}
@@ -148,7 +148,7 @@ func pieces(t *rapid.T, data []byte) mem.BufferSlice {
 }
 
 func TestCodec_WritesPutsAsTheLibraryDoes(t *testing.T) {
-	c := NewCodec()
+	c := newCodec()
 	rapid.Check(t, func(t *rapid.T) {
 		want := &pb.PutResponse{Header: Header{rapid.Uint64().Draw(t, "cluster"), rapid.Uint64().Draw(t, "member"), rapid.Uint64().Draw(t, "term"), rapid.Int64().Draw(t, "revision")}.message()}
 		if rapid.Bool().Draw(t, "previous") {
@@ -166,7 +166,7 @@ func TestCodec_WritesPutsAsTheLibraryDoes(t *testing.T) {
 }
 
 func TestCodec_WritesBackupsAsTheLibraryDoes(t *testing.T) {
-	c := NewCodec()
+	c := newCodec()
 	rapid.Check(t, func(t *rapid.T) {
 		m := &pb.SnapshotResponse{
 			RemainingBytes: rapid.Uint64().Draw(t, "remaining"), Blob: someBytes.Draw(t, "blob"),
@@ -183,7 +183,7 @@ func TestCodec_WritesBackupsAsTheLibraryDoes(t *testing.T) {
 }
 
 func TestCodec_WritesTransactionsAsTheLibraryDoes(t *testing.T) {
-	c := NewCodec()
+	c := newCodec()
 	header := rapid.Custom(func(t *rapid.T) *pb.ResponseHeader {
 		n := rapid.SliceOfN(rapid.Uint64(), 4, 4).Draw(t, "numbers")
 		return Header{n[0], n[1], n[2], int64(n[3])}.message()
@@ -234,7 +234,7 @@ func TestEncodeRange_IsTheMessage(t *testing.T) {
 		want := result.Response()
 		want.Header = h.message()
 		got := &pb.RangeResponse{}
-		data := Range(h, result).data
+		data := encodeRange(h, result).data
 		if err := proto.Unmarshal(data.Materialize(), got); err != nil || !proto.Equal(got, want) {
 			t.Errorf("%v: got %v, error %v; want %v", r, got, err, want)
 		}

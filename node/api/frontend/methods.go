@@ -11,9 +11,17 @@ import (
 	"github.com/detcd/detcd/node/api/serve"
 )
 
-// Method is a gRPC method that a Server serves. It is its own RPCMethod.Owner.
+// Method is a gRPC method. One outside the API, such as reflection, has only the first three fields.
 type Method struct {
-	RPCMethod
+	// Path is its full name, such as /etcdserverpb.KV/Put.
+	Path string
+	// SingleRequest is set if the client sends one message.
+	SingleRequest bool
+	// Unary, with SingleRequest, means that the server sends one message too. As in etcd, such a
+	// call starts without waiting for the client's half-close, and anything after its message is
+	// ignored.
+	Unary bool
+
 	Descriptor protoreflect.MethodDescriptor
 	// Index is its position in Methods.
 	Index int
@@ -23,6 +31,9 @@ type Method struct {
 	handler   *serve.Method
 	request   *shape
 }
+
+// IsAPI reports whether m is one of Methods, which a Server serves.
+func (m *Method) IsAPI() bool { return m.handler != nil }
 
 // Methods are etcd's API, detcd's additions, and gRPC's health service. They must not be changed.
 var Methods, byPath = buildMethods(slices.Concat(serve.Methods, serve.Health))
@@ -35,9 +46,9 @@ func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*M
 		if err != nil {
 			panic(err)
 		}
-		m := &Method{Descriptor: d.(protoreflect.MethodDescriptor), Index: i, handler: h}
-		m.RPCMethod = RPCMethod{Path: h.Path, Owner: m,
-			SingleRequest: !m.Descriptor.IsStreamingClient(), Unary: !m.Descriptor.IsStreamingServer()}
+		m := &Method{Path: h.Path, Descriptor: d.(protoreflect.MethodDescriptor), Index: i, handler: h}
+		m.SingleRequest = !m.Descriptor.IsStreamingClient()
+		m.Unary = !m.Descriptor.IsStreamingServer()
 		m.request = shapeOf(m.Descriptor.Input(), map[protoreflect.FullName]*shape{})
 		m.kind = longLivedKinds[h.Path]
 		m.LongLived = !m.Unary && m.kind != finiteCall
@@ -49,10 +60,10 @@ func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*M
 // Lookup returns the method of a path, or nil.
 func Lookup(path string) *Method { return byPath[path] }
 
-// Find is frontend.Config.Find for Methods.
-func Find(path string) (_ *RPCMethod, notFoundMsg string) {
+// Find is Config.Find for Methods.
+func Find(path string) (_ *Method, notFoundMsg string) {
 	if m := byPath[path]; m != nil {
-		return &m.RPCMethod, ""
+		return m, ""
 	}
 	return nil, Unknown(path, func(service string) bool {
 		return slices.ContainsFunc(Methods, func(m *Method) bool {

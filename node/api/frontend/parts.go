@@ -24,7 +24,7 @@ func (bufferPool) Put(b *[]byte) {
 }
 
 // encodeParts encodes a response of about size bytes: before, the key-values, and after.
-func encodeParts(before []byte, r *mvcc.RangeResult, size int, after []byte) *Encoded {
+func encodeParts(before []byte, r *mvcc.RangeResult, size int, after []byte) *encoded {
 	if canShare(r, size) {
 		return encodeShared(before, r, after)
 	}
@@ -44,7 +44,7 @@ func canShare(r *mvcc.RangeResult, size int) bool {
 const maxKVHeadLen = 6
 
 // encodeShared returns a response that aliases the stored key-values, which are immutable.
-func encodeShared(before []byte, r *mvcc.RangeResult, after []byte) *Encoded {
+func encodeShared(before []byte, r *mvcc.RangeResult, after []byte) *encoded {
 	n := r.Len()
 	parts := make(mem.BufferSlice, 0, 2*n+1)
 	heads := make([]byte, 0, len(before)+maxKVHeadLen*n)
@@ -62,11 +62,11 @@ func encodeShared(before []byte, r *mvcc.RangeResult, after []byte) *Encoded {
 	if len(after) > 0 {
 		parts = append(parts, mem.SliceBuffer(after))
 	}
-	return &Encoded{data: parts}
+	return &encoded{data: parts}
 }
 
 // encodeCopied copies the key-values into pooled buffers. Each is reused as soon as it is sent.
-func encodeCopied(before []byte, r *mvcc.RangeResult, size int, after []byte) *Encoded {
+func encodeCopied(before []byte, r *mvcc.RangeResult, size int, after []byte) *encoded {
 	var pool bufferPool
 	parts := make(mem.BufferSlice, 0, size/chunkSize.Get()+2)
 	chunk := pool.Get(chunkSize.Get())
@@ -90,5 +90,5 @@ func encodeCopied(before []byte, r *mvcc.RangeResult, size int, after []byte) *E
 		put(kv)
 	}
 	put(after)
-	return &Encoded{data: append(parts, mem.NewBuffer(chunk, pool))}
+	return &encoded{data: append(parts, mem.NewBuffer(chunk, pool))}
 }

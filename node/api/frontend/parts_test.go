@@ -38,7 +38,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 			h := Header{1, 2, 3, 4}
 			want := result.Response()
 			want.Header = h.message()
-			e := Range(h, result)
+			e := encodeRange(h, result)
 			got := &pb.RangeResponse{}
 			if err := proto.Unmarshal(e.data.Materialize(), got); err != nil {
 				t.Fatal(err)
@@ -58,7 +58,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 			e.data.Free()
 			for _, last := range []bool{false, true} {
 				chunk := call.Chunk{Result: result, Last: last, Revision: 7, Count: 9, More: true}
-				e := Chunk(&chunk, node.Status{ID: 1, ClusterID: 2, RaftState: core.RaftState{Term: 3}})
+				e := encodeChunk(&chunk, node.Status{ID: 1, ClusterID: 2, RaftState: core.RaftState{Term: 3}})
 				if want := chunk.Append(nil, node.Status{ID: 1, ClusterID: 2, RaftState: core.RaftState{Term: 3}}); !bytes.Equal(e.data.Materialize(), want) {
 					t.Errorf("chunk, last %v: it is another one", last)
 				}
@@ -74,7 +74,7 @@ func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
 	for _, keysOnly := range []bool{false, true} {
 		result, h := rangeOf(t, 250_000, 10, keysOnly), Header{1, 2, 3, 4}
 		want := appendRange(nil, h, result)
-		size, next := NewCodec().Chunked(Range(h, result))
+		size, next := newCodec().Chunked(encodeRange(h, result))
 		if next == nil || size != len(want) {
 			t.Fatalf("keys only %v: %d bytes come in pieces, want %d", keysOnly, size, len(want))
 		}
@@ -112,11 +112,11 @@ func TestAnswers_TakeNoMoreMemoryThanTheyCountFor(t *testing.T) {
 	for _, size := range []int{20_000, 33_000, 60_000, 200_000} {
 		kv := &mvccpb.KeyValue{Value: make([]byte, size)}
 		for name, answer := range map[string]any{
-			"a range":  Range(Header{}, rangeOf(t, size/1000, 1000, false)),
+			"a range":  encodeRange(Header{}, rangeOf(t, size/1000, 1000, false)),
 			"a put":    &pb.PutResponse{PrevKv: kv},
 			"a delete": &pb.DeleteRangeResponse{PrevKvs: []*mvccpb.KeyValue{kv}},
 		} {
-			data, err := NewCodec().Marshal(answer)
+			data, err := newCodec().Marshal(answer)
 			if err != nil {
 				t.Fatal(err)
 			}

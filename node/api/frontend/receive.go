@@ -84,7 +84,7 @@ func (l *CallTransport) nextMessage(m proto.Message) (_ []byte, ok bool, err err
 func (l *CallTransport) measure(data []byte, m proto.Message) (growth int64, _ error) {
 	_, isTxn := m.(*pb.TxnRequest)
 	if isTxn && len(data) > opsPrecheckBytes &&
-		TooManyOps(data, l.server.Admitter.Limits.MaxTxnOps) {
+		hasTooManyOps(data, l.server.Admitter.Limits.MaxTxnOps) {
 		return 0, rpctypes.ErrGRPCTooManyOps
 	}
 	return Methods[l.methodIndex].request.growth(data, 0), nil
@@ -92,7 +92,7 @@ func (l *CallTransport) measure(data []byte, m proto.Message) (growth int64, _ e
 
 // shareOf returns the share for decoding data into m.
 func shareOf(data []byte, m proto.Message) serve.Share {
-	if _, isTxn := m.(*pb.TxnRequest); isTxn && !HasWrites(data) {
+	if _, isTxn := m.(*pb.TxnRequest); isTxn && !hasWrites(data) {
 		return serve.LargeReads
 	}
 	return serve.Writes
@@ -119,7 +119,7 @@ func (l *CallTransport) grow(m proto.Message) (data []byte, ok bool, err error) 
 		data, err = s.decompress(r.data, r.size)
 		ok = int64(len(data)) <= r.size
 		if !ok {
-			r.size = int64(s.conn.maxMessage)
+			r.size = int64(s.conn.config.MaxMessage)
 		} else if err == nil {
 			r.growth, err = l.measure(data, m)
 		}
@@ -139,7 +139,7 @@ func (s *Stream) declaredSize(compressed []byte) int64 {
 		return 0
 	}
 	size := binary.LittleEndian.Uint32(compressed[len(compressed)-4:])
-	return min(int64(size), int64(s.conn.maxMessage))
+	return min(int64(size), int64(s.conn.config.MaxMessage))
 }
 
 // decompress returns up to limit bytes, and one more if the message is longer.
@@ -152,9 +152,9 @@ func (s *Stream) decompress(b []byte, limit int64) ([]byte, error) {
 	if _, err := data.ReadFrom(io.LimitReader(r, limit+1)); err != nil {
 		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
 	}
-	if data.Len() > s.conn.maxMessage {
+	if data.Len() > s.conn.config.MaxMessage {
 		return nil, status.Errorf(codes.ResourceExhausted,
-			"grpc: received message after decompression larger than max %d", s.conn.maxMessage)
+			"grpc: received message after decompression larger than max %d", s.conn.config.MaxMessage)
 	}
 	return data.Bytes(), nil
 }

@@ -93,7 +93,7 @@ func (c *Conn) goAway(minAge time.Duration) bool {
 		return false
 	}
 	c.goingAway = true
-	c.RPC.Shutdown(now)
+	c.Shutdown(now)
 	return true
 }
 

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"container/list"
 	"encoding/base64"
 	"fmt"
 	"math"
@@ -17,19 +18,23 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Request is a request in progress.
+// Request is the protocol state of a gRPC or plain HTTP request. It is reused once it has ended.
 type Request struct {
 	http2.Stream
-	// RPCMethod is nil for a non-gRPC request.
-	RPCMethod *RPCMethod
+	// Method is nil for a non-gRPC request.
+	Method *Method
 	// Head is the request header. Its fields are valid until the owner ends the request.
 	Head http2.Request
 	// Deadline is the client's deadline, or 0 for none.
 	Deadline port.Instant
 	// Encoding names the compression of messages, or is empty.
 	Encoding string
-	// Owner is opaque data for the owner.
+	// Owner is opaque data for Config.HTTP.
 	Owner any
+
+	call   *Stream       // of a gRPC request, once it is delivered
+	upload *upload       // unless nil, the message that is arriving in chunks
+	input  *list.Element // unless nil, its heldInput in Conn.inputs
 
 	contentType string
 	fields      []hpack.HeaderField
@@ -68,22 +73,22 @@ func (r *Request) hasField(name string) bool {
 // tested against grpc-go.
 func lenient(fields []hpack.HeaderField) bool {
 	return slices.ContainsFunc(fields, func(f hpack.HeaderField) bool {
-		return f.Name == "content-type" && IsGRPC(f.Value)
+		return f.Name == "content-type" && isGRPC(f.Value)
 	})
 }
 
-// IsGRPC reports whether contentType denotes a gRPC request.
-func IsGRPC(contentType string) bool {
+// isGRPC reports whether contentType denotes a gRPC request.
+func isGRPC(contentType string) bool {
 	rest, ok := strings.CutPrefix(contentType, "application/grpc")
 	return ok && (rest == "" || rest[0] == '+' || rest[0] == ';')
 }
 
 // handleBegin handles a new request. It refuses a malformed one with grpc-go's error texts.
-func (c *RPCConn) handleBegin(e *http2.Event) {
+func (c *Conn) handleBegin(e *http2.Event) {
 	r := c.newRequest(e)
 	contentType, _ := r.Field("content-type")
-	if !IsGRPC(contentType) || c.config.Find == nil {
-		if c.config.Plain {
+	if !isGRPC(contentType) || c.config.Find == nil {
+		if c.config.HTTP != nil {
 			if !c.admitHeader(r, "503") {
 				return
 			}
@@ -114,7 +119,7 @@ func (c *RPCConn) handleBegin(e *http2.Event) {
 	}
 	r.Head.Authority = authority
 	method, notFoundMsg := c.config.Find(r.Head.Path)
-	r.RPCMethod = method
+	r.Method = method
 	if method == nil {
 		c.refuse(r, "200", codes.Unimplemented, notFoundMsg)
 		return
@@ -127,29 +132,15 @@ func (c *RPCConn) handleBegin(e *http2.Event) {
 	}
 	if !method.SingleRequest {
 		r.delivered = true
-		c.emit(Event{Kind: Opened, Request: r})
+		c.emit(Event{Kind: streamOpened, Request: r})
 	}
 	if e.End {
 		c.read(r, nil, true)
 	}
 }
 
-// admitHeader calls Config.Header. It returns false if it has refused the request.
-func (c *RPCConn) admitHeader(r *Request, httpStatus string) bool {
-	if c.config.Header == nil {
-		return true
-	}
-	held, refusal := c.config.Header(r)
-	r.fields = r.Head.Fields
-	r.reader.gathered = held
-	if refusal != nil {
-		c.refuse(r, httpStatus, refusal.Code(), refusal.Message())
-	}
-	return refusal == nil
-}
-
 // newRequest registers a Request with a copy of the event's header.
-func (c *RPCConn) newRequest(e *http2.Event) *Request {
+func (c *Conn) newRequest(e *http2.Event) *Request {
 	var r *Request
 	if n := len(c.free); n > 0 {
 		r = c.free[n-1]

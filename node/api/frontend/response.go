@@ -19,10 +19,7 @@ import (
 // defaultContentType is the content type of most requests and their responses.
 const defaultContentType = "application/grpc"
 
-var (
-	defaultHeader = http2.AppendField(http2.AppendField(nil, ":status", "200"), "content-type", defaultContentType)
-	okTrailer     = http2.AppendField(nil, "grpc-status", "0")
-)
+var defaultHeader = http2.AppendField(http2.AppendField(nil, ":status", "200"), "content-type", defaultContentType)
 
 // Prefix returns the length prefix of a message of size bytes.
 func Prefix(size int, compressed bool) (p [prefixLen]byte) {
@@ -33,24 +30,8 @@ func Prefix(size int, compressed bool) (p [prefixLen]byte) {
 	return p
 }
 
-// Reply ends a request with one message and status OK. The message is copied from parts.
-func (c *RPCConn) Reply(r *Request, parts ...[]byte) {
-	size := 0
-	for _, p := range parts {
-		size += len(p)
-	}
-	c.prefix = Prefix(size, false)
-	c.parts = append(append(c.parts[:0], c.prefix[:]), parts...)
-	c.Header(r, nil)
-	c.Data(r.Stream, false, c.parts...)
-	clear(c.parts)
-	c.Headers(r.Stream, okTrailer, true)
-	c.Forget(r)
-}
-
-// Header sends the response header, unless it was sent. The owner then sends each message with its
-// Prefix by Data, and calls Finish. Header encodes the values of -bin fields.
-func (c *RPCConn) Header(r *Request, fields []hpack.HeaderField) {
+// respond sends the response header, unless it was sent. It encodes the values of -bin fields.
+func (c *Conn) respond(r *Request, fields []hpack.HeaderField) {
 	if r.headerSent || r.ID == 0 {
 		return
 	}
@@ -63,12 +44,12 @@ func (c *RPCConn) Header(r *Request, fields []hpack.HeaderField) {
 	c.Headers(r.Stream, c.block, false)
 }
 
-// Finish ends a response with its status and trailers. If no header was sent, it is a trailers-only
+// finish ends a response with its status and trailers. If no header was sent, it is a trailers-only
 // response.
 //
-// A started response that exceeds its deadline is reset instead, as for DeadlineExceeded. It may
+// A started response that exceeds its deadline is reset instead, as by expire. It may
 // end within a message, and grpc-go would then report "unexpected EOF" whatever the status.
-func (c *RPCConn) Finish(r *Request, s *status.Status, trailers []hpack.HeaderField) {
+func (c *Conn) finish(r *Request, s *status.Status, trailers []hpack.HeaderField) {
 	if r.headerSent && r.Deadline != 0 && s.Code() == codes.DeadlineExceeded {
 		c.Drop(r, http2.Cancel)
 		return
@@ -78,12 +59,12 @@ func (c *RPCConn) Finish(r *Request, s *status.Status, trailers []hpack.HeaderFi
 }
 
 // Drop ends a request with a reset instead of a status.
-func (c *RPCConn) Drop(r *Request, code http2.Code) {
+func (c *Conn) Drop(r *Request, code http2.Code) {
 	c.Reset(r.Stream, code)
 	c.Forget(r)
 }
 
-func (c *RPCConn) sendStatus(r *Request, httpStatus string, s *status.Status, trailers []hpack.HeaderField) {
+func (c *Conn) sendStatus(r *Request, httpStatus string, s *status.Status, trailers []hpack.HeaderField) {
 	b := mark.Recycle(c.block)
 	if !r.headerSent {
 		b = r.appendResponseHeader(b, httpStatus)

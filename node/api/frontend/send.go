@@ -83,7 +83,7 @@ func (s *Stream) Push() (port.Progress, error) {
 	c := s.conn
 	c.transport.Lock()
 	progress := s.sendPart()
-	shouldFlush := c.RPC.Pending() >= min(maxWriteBytes.Get(), c.RPC.MaxOutput())
+	shouldFlush := c.Pending() >= min(maxWriteBytes.Get(), c.MaxOutput())
 	c.transport.Unlock()
 	if progress == port.Sent {
 		out.message.Free()
@@ -97,12 +97,12 @@ func (s *Stream) Push() (port.Progress, error) {
 // sendPart sends as much of the response as flow control allows. The caller holds the lock.
 func (s *Stream) sendPart() port.Progress {
 	c, id, out := s.conn, s.request.Stream, &s.out
-	if c.closed || !c.RPC.AwaitsResponse(id) {
+	if c.closed || !c.AwaitsResponse(id) {
 		s.canceled.Store(true)
 		return port.Moving // the owner learns of it from Ended
 	}
 	s.sendHeader()
-	for available := c.SendWindow(id, len(out.unsentPrefix)+out.message.remaining); available > 0; {
+	for available := c.Sendable(id, len(out.unsentPrefix)+out.message.remaining); available > 0; {
 		var parts [64][]byte
 		size := min(len(out.unsentPrefix), available)
 		parts[0], out.unsentPrefix = out.unsentPrefix[:size], out.unsentPrefix[size:]
@@ -114,7 +114,7 @@ func (s *Stream) sendPart() port.Progress {
 			}
 			size += len(parts[count])
 		}
-		c.RPC.Data(id, false, parts[:count]...)
+		c.Data(id, false, parts[:count]...)
 		s.sent += int64(size)
 		available -= size
 		if count < len(parts) {
@@ -124,23 +124,22 @@ func (s *Stream) sendPart() port.Progress {
 	switch {
 	case len(out.unsentPrefix) == 0 && out.message.remaining == 0:
 		return port.Sent
-	case c.RPC.SendWindow(id) > 0:
+	case c.SendWindow(id) > 0:
 		return port.Moving
 	}
-	c.Await(id, s)
+	c.WakeWhenWritable(id, s)
 	return port.Stalled
 }
 
 // sendHeader sends the header, unless it was sent. The caller holds the lock.
 func (s *Stream) sendHeader() {
-	if s.headerSent {
+	if s.request.headerSent {
 		return
 	}
 	fields := s.header
-	s.headerSent = true
 	s.header = nil
 	if s.compressor != nil {
 		fields = append(fields, hpack.HeaderField{Name: "grpc-encoding", Value: s.request.Encoding})
 	}
-	s.conn.RPC.Header(s.request, fields)
+	s.conn.respond(s.request, fields)
 }

@@ -50,7 +50,7 @@ type Server struct {
 
 // NewServer returns a server that is not serving yet. If newPool is not nil, calls reuse memory.
 func NewServer(c serve.Config, newPool func() serve.Pool) *Server {
-	s := &Server{Runtime: serve.New(c), Codec: NewCodec()}
+	s := &Server{Runtime: serve.New(c), Codec: newCodec()}
 	for _, m := range Methods {
 		s.handlers = append(s.handlers, *m.handler)
 		if newPool != nil {

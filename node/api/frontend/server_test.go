@@ -2,6 +2,7 @@ package frontend
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,9 +20,9 @@ const (
 	many = "/test.Test/Many"
 )
 
-var methods = map[string]*RPCMethod{one: {Path: one, SingleRequest: true}, many: {Path: many}}
+var methods = map[string]*Method{one: {Path: one, SingleRequest: true}, many: {Path: many}}
 
-func find(path string) (*RPCMethod, string) { return methods[path], "unknown method" }
+func find(path string) (*Method, string) { return methods[path], "unknown method" }
 
 var message = frametest.Message
 
@@ -30,9 +31,9 @@ func newClient(t testing.TB) *frametest.Client { return frametest.New(t).WritePr
 // server owns a connection, and notes what it is told.
 type server struct {
 	t testing.TB
-	*RPCConn
+	*Conn
 	now  port.Instant
-	in   RPCBatch
+	in   Batch
 	told []string
 	// open are requests that were told of and not ended.
 	open map[*Request]bool
@@ -47,13 +48,13 @@ func newServer(t testing.TB, config Config) *server {
 		config.MaxMessage = maxMessage
 	}
 	config.Find = find
-	return &server{t: t, RPCConn: New(1, config), now: 1, open: map[*Request]bool{}}
+	return &server{t: t, Conn: NewConn(new(manual), config), now: 1, open: map[*Request]bool{}}
 }
 
 // receive gives the connection a piece of what its client has sent, and deals with what comes of it.
 func (s *server) receive(b []byte) {
-	s.Receive(s.now, b, &s.in)
-	for _, e := range s.in.Events {
+	s.parse(s.now, b, &s.in)
+	for _, e := range s.in.events {
 		s.handle(e)
 	}
 }
@@ -74,7 +75,7 @@ func (s *server) note(format string, args ...any) {
 
 func (s *server) handle(e Event) {
 	r := e.Request
-	if e.Kind == ConnClosed {
+	if e.Kind == connClosed {
 		s.note("gone")
 		return
 	}
@@ -82,33 +83,33 @@ func (s *server) handle(e Event) {
 		s.note("%d after its end", e.Kind)
 		return
 	}
-	begins := e.Kind == Call || e.Kind == Opened || e.Kind == Plain
+	begins := e.Kind == wholeRequest || e.Kind == streamOpened || e.Kind == Plain
 	if s.open[r] == begins {
 		s.t.Fatalf("an event of kind %d for stream %d; known: %v", e.Kind, r.ID, s.open[r])
 	}
 	s.open[r] = true
 	switch e.Kind {
-	case Call:
+	case wholeRequest:
 		s.note("call %d %q", r.ID, e.Data)
 		if s.answer != nil {
 			s.answer(r, e.Data)
 			return
 		}
-		s.end(r, func() { s.Reply(r, e.Data) })
-	case Opened:
+		s.end(r, func() { s.reply(r, e.Data) })
+	case streamOpened:
 		s.note("opened %d", r.ID)
-	case StreamMessage:
+	case streamMessage:
 		s.note("message %d %q", r.ID, e.Data)
 		p := Prefix(len(e.Data), false)
-		s.Header(r, nil)
+		s.respond(r, nil)
 		s.Data(r.Stream, false, p[:], e.Data)
 		s.Consumed(r.Stream, e.Size)
-	case Closed:
+	case halfClosed:
 		s.note("closed %d", r.ID)
-		s.end(r, func() { s.Finish(r, status.New(codes.OK, ""), nil) })
-	case BadMessage:
+		s.end(r, func() { s.finish(r, status.New(codes.OK, ""), nil) })
+	case badMessage:
 		s.note("broken %d", r.ID)
-		s.end(r, func() { s.Finish(r, e.Err, nil) })
+		s.end(r, func() { s.finish(r, e.err, nil) })
 	case Plain:
 		s.note("plain %d %s %s%s", r.ID, r.Head.Method, r.Head.Path, ending(e.End))
 	case Body:
@@ -120,7 +121,7 @@ func (s *server) handle(e Event) {
 	case Aborted:
 		s.note("aborted %d", r.ID)
 		s.end(r, func() { s.Drop(r, http2.NoError) })
-	case DeadlineExceeded:
+	case deadlineExceeded:
 		s.note("late %d", r.ID)
 		s.end(r, func() { s.Drop(r, http2.NoError) })
 	}
@@ -136,4 +137,15 @@ func ending(end bool) string {
 		return " end"
 	}
 	return ""
+}
+
+// ignoreHTTP is Config.HTTP for a test that reads the events of parse itself.
+func ignoreHTTP(*Event) {}
+
+// reply ends a request with one message, which is copied from parts, and status OK.
+func (c *Conn) reply(r *Request, parts ...[]byte) {
+	prefix := Prefix(len(slices.Concat(parts...)), false)
+	c.respond(r, nil)
+	c.Data(r.Stream, false, append([][]byte{prefix[:]}, parts...)...)
+	c.finish(r, nil, nil)
 }

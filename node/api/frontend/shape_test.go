@@ -39,7 +39,7 @@ func TestShape_BoundsTheDecodedSize(t *testing.T) {
 	} {
 		data, _ := proto.Marshal(m)
 		decoded, before := m.ProtoReflect().New().Interface(), liveHeap()
-		if err := NewCodec().Decode(data, decoded); err != nil {
+		if err := newCodec().Decode(data, decoded); err != nil {
 			t.Fatal(err)
 		}
 		actual := liveHeap() - before

@@ -18,14 +18,16 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// Stream carries the bytes of one gRPC call. Its methods never wait for the client; if one cannot
-// proceed, the call's owner is woken later. The owner must call Finish exactly once, even if the
-// client is gone.
+// Stream carries the bytes of one gRPC call. Unlike its Request, it is never reused, as other
+// goroutines may still refer to it after Finish.
+//
+// Its methods never wait for the client; if one cannot proceed, the call's owner is woken later.
+// The owner must call Finish exactly once, even if the client is gone.
 //
 // One goroutine at a time receives, and one sends. Any goroutine may call Ended and Schedule.
 type Stream struct {
 	conn     *Conn
-	method   *RPCMethod
+	method   *Method
 	deadline port.Instant
 	// compressor is used in both directions. It is nil if the client does not compress.
 	compressor encoding.Compressor
@@ -50,7 +52,7 @@ type Stream struct {
 	// header and trailer are the handler's metadata.
 	header, trailer []hpack.HeaderField
 	// headerSet forces a separate header frame, even if header is empty.
-	headerSet, headerSent bool
+	headerSet bool
 	// index is the position in Conn.streams.
 	index int
 	// meter is nil until a response has had to wait: see bufferingTransport.
@@ -65,7 +67,7 @@ type inboundMessage struct {
 }
 
 // Method returns the method that is called.
-func (s *Stream) Method() *RPCMethod { return s.method }
+func (s *Stream) Method() *Method { return s.method }
 
 // Request returns the request, which is valid until Finish.
 func (s *Stream) Request() *Request { return s.request }
@@ -125,16 +127,16 @@ func (s *Stream) TimeLeft() time.Duration {
 
 func (s *Stream) handleEvent(e *Event) {
 	switch e.Kind {
-	case StreamMessage:
-		s.inbox = append(s.inbox, inboundMessage{e.Data, e.Compressed, e.Size})
+	case streamMessage:
+		s.inbox = append(s.inbox, inboundMessage{e.Data, e.compressed, e.Size})
 		if len(s.inbox) > 1 {
 			return // the owner was already woken
 		}
-	case Closed:
+	case halfClosed:
 		s.recvErr = io.EOF
-	case BadMessage:
-		s.recvErr = e.Err.Err()
-	case Aborted, DeadlineExceeded:
+	case badMessage:
+		s.recvErr = e.err.Err()
+	case Aborted, deadlineExceeded:
 		s.canceled.Store(true)
 	}
 	s.Wake()
@@ -146,7 +148,7 @@ func (s *Stream) handleEvent(e *Event) {
 func (s *Stream) Receive() (message []byte, ok bool, err error) {
 	msg, ok, err := s.receiveRaw()
 	if msg.compressed {
-		msg.data, err = s.decompress(msg.data, int64(s.conn.maxMessage))
+		msg.data, err = s.decompress(msg.data, int64(s.conn.config.MaxMessage))
 	}
 	return msg.data, ok && err == nil, err
 }
@@ -173,7 +175,7 @@ func (s *Stream) Progress() (sent int64, blocked bool) {
 	if s.request == nil {
 		return s.sent, true
 	}
-	sent = s.conn.RPC.Progress(s.request.Stream)
+	sent = s.conn.Progress(s.request.Stream)
 	if transport, ok := s.conn.transport.(bufferingTransport); ok {
 		if s.meter == nil {
 			s.meter = transport.NewProgressMeter()
@@ -192,7 +194,7 @@ func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {
 	}
 	msg, s.inbox[0], s.inbox = s.inbox[0], msg, s.inbox[1:]
 	s.conn.releaseMessage(s.request, len(msg.data))
-	s.conn.RPC.Consumed(s.request.Stream, msg.windowBytes)
+	s.conn.Consumed(s.request.Stream, msg.windowBytes)
 	return msg, true, nil
 }
 
@@ -216,11 +218,10 @@ func (s *Stream) Finish(st *status.Status) {
 		s.sendHeader()
 	}
 	delete(c.blocked, s.request.Stream)
-	s.request.Owner = nil
 	if refuse {
-		c.RPC.Drop(s.request, http2.RefusedStream)
+		c.Drop(s.request, http2.RefusedStream)
 	} else {
-		c.RPC.Finish(s.request, st, s.trailer)
+		c.finish(s.request, st, s.trailer)
 	}
 	s.request = nil
 	s.inbox = nil
@@ -249,7 +250,7 @@ func (s *Stream) retryable(st *status.Status) bool {
 func (s *Stream) AddHeader(fields []hpack.HeaderField, send bool) bool {
 	s.conn.transport.Lock()
 	defer s.conn.transport.Unlock()
-	if s.headerSent || s.request == nil {
+	if s.request == nil || s.request.headerSent {
 		return false
 	}
 	s.header = append(s.header, fields...)

@@ -43,13 +43,13 @@ func encodePuts(m *pb.TxnResponse) mem.BufferSlice {
 	}
 	b := make([]byte, 0, maxHeaderLen+2+len(m.GetResponses())*(4+maxHeaderLen))
 	if h := m.GetHeader(); h != nil {
-		b = HeaderOf(h).append(b)
+		b = headerOf(h).append(b)
 	}
 	b = pbfield.AppendBool(b, succeeded, m.GetSucceeded())
 	for _, op := range m.GetResponses() {
 		b = pbfield.BeginMessage(pbfield.BeginMessage(b, responses, 0), responsePut, 0)
 		start := len(b)
-		b = HeaderOf(op.GetResponsePut().Header).append(b)
+		b = headerOf(op.GetResponsePut().Header).append(b)
 		b[start-3], b[start-1] = byte(len(b)-start+2), byte(len(b)-start) // both are below 128
 	}
 	return mem.BufferSlice{mem.SliceBuffer(b)}
@@ -104,9 +104,9 @@ func readOp(data []byte, op *pb.RequestOp) bool {
 	return err == nil && !r.Next() && !r.Bad
 }
 
-// TooManyOps applies etcd's limit to an encoded transaction, as decoding expands a two-byte
+// hasTooManyOps applies etcd's limit to an encoded transaction, as decoding expands a two-byte
 // operation to a hundred bytes.
-func TooManyOps(data []byte, limit int) bool {
+func hasTooManyOps(data []byte, limit int) bool {
 	var counts [3]int
 	for r := pbfield.Read(data); r.Next(); {
 		if r.Field >= pbfield.Bytes|1 && r.Field <= pbfield.Bytes|3 {
@@ -120,7 +120,7 @@ func TooManyOps(data []byte, limit int) bool {
 	for r := pbfield.Read(data); r.Next(); {
 		isOp := r.Field == pbfield.Bytes|2 || r.Field == pbfield.Bytes|3
 		for op := pbfield.Read(r.Bytes); isOp && op.Next(); {
-			if op.Field == pbfield.Bytes|4 && TooManyOps(op.Bytes, limit) {
+			if op.Field == pbfield.Bytes|4 && hasTooManyOps(op.Bytes, limit) {
 				return true
 			}
 		}
@@ -128,14 +128,14 @@ func TooManyOps(data []byte, limit int) bool {
 	return false
 }
 
-// HasWrites reports whether an encoded transaction contains a put or a delete. A large one must
-// have passed TooManyOps, which bounds its depth.
-func HasWrites(data []byte) bool {
+// hasWrites reports whether an encoded transaction contains a put or a delete. A large one must
+// have passed hasTooManyOps, which bounds its depth.
+func hasWrites(data []byte) bool {
 	for r := pbfield.Read(data); r.Next(); {
 		isOp := r.Field == pbfield.Bytes|2 || r.Field == pbfield.Bytes|3
 		for op := pbfield.Read(r.Bytes); isOp && op.Next(); {
 			if op.Field == pbfield.Bytes|2 || op.Field == pbfield.Bytes|3 ||
-				op.Field == pbfield.Bytes|4 && HasWrites(op.Bytes) {
+				op.Field == pbfield.Bytes|4 && hasWrites(op.Bytes) {
 				return true
 			}
 		}

@@ -29,54 +29,47 @@ var statusNoMemory = status.Convert(core.ErrNotProposable)
 
 var markUploadWaits = mark.Rare("an upload waits for memory")
 
-// reassembler implements Reassembler.
-type reassembler Conn
-
-// Reserve implements Reassembler.
-func (g *reassembler) Reserve(r *Request, received, size int) (reserved bool, _ *status.Status) {
-	u, exists := r.Owner.(*upload)
-	if !exists {
-		u = &upload{conn: (*Conn)(g), request: r}
-		r.Owner, u.element = u, g.uploads.PushBack(u)
+// reserveUpload is called before each chunk of a message, with its received and total size. Until
+// reserved is true, no memory is preallocated. A refusal ends the call.
+func (c *Conn) reserveUpload(r *Request, received, size int) (reserved bool, _ *status.Status) {
+	if !r.Method.SingleRequest || c.config.Budget == nil {
+		return true, nil
+	}
+	u := r.upload
+	if u == nil {
+		u = &upload{conn: c, request: r}
+		r.upload, u.element = u, c.uploads.PushBack(u)
 		if !u.reserve(int64(size)) {
-			g.budget.Refuse(g.client, int64(size))
+			c.config.Budget.Refuse(c.config.Client, int64(size))
 			return false, statusNoMemory
 		}
 	}
-	g.uploaded += int64(received) - u.received
+	c.uploaded += int64(received) - u.received
 	u.received = int64(received)
-	u.lastUploaded = g.uploaded
-	u.memory.Stall(u, g.client, u.lastUploaded)
+	u.lastUploaded = c.uploaded
+	u.memory.Stall(u, c.config.Client, u.lastUploaded)
 	return u.memory.Held(), nil
-}
-
-// Forget implements Reassembler.
-func (g *reassembler) Forget(r *Request) {
-	(*Conn)(g).releaseInput(r)
-	if u, ok := r.Owner.(*upload); ok {
-		u.release()
-	}
 }
 
 // reserve reports false if there is not even memory for the request to wait.
 func (u *upload) reserve(size int64) bool {
 	c := u.conn
-	claim, window := c.budget.RequestClaim(size), int64(c.RPC.InitialWindow())
-	claim.Client = c.client
+	claim, window := c.config.Budget.RequestClaim(size), int64(c.InitialWindow())
+	claim.Client = c.config.Client
 	claim.Owner = u
-	if size <= window || !c.budget.IsLarge(size) {
-		return c.budget.Reserve(&u.memory, claim)
+	if size <= window || !c.config.Budget.IsLarge(size) {
+		return c.config.Budget.Reserve(&u.memory, claim)
 	}
 	claim.Mode = serve.Wait
 	claim.Upload = true
 	if c.uploads.Len() > 1 { // single uploads share a queue, so connections gain no extra turns
 		claim.Connection = c
 	}
-	held := c.budget.Reserve(&u.memory, claim)
+	held := c.config.Budget.Reserve(&u.memory, claim)
 	markUploadWaits.HitIf(!held)
-	c.RPC.Pause(u.request.Stream, !held)
-	return held || c.budget.Reserve(&u.window,
-		serve.Claim{Share: serve.Writes, Bytes: window, Mode: serve.NoWait, Client: c.client})
+	c.Pause(u.request.Stream, !held)
+	return held || c.config.Budget.Reserve(&u.window,
+		serve.Claim{Share: serve.Writes, Bytes: window, Mode: serve.NoWait, Client: c.config.Client})
 }
 
 // Wake implements serve.Owner.
@@ -95,16 +88,16 @@ func (u *upload) Run() {
 	defer c.transport.Unlock()
 	switch {
 	case u.request == nil:
-	case u.evicted.Swap(false) && c.uploaded-u.lastUploaded < int64(c.RPC.InitialWindow())/4:
-		c.budget.Refuse(c.client, u.memory.Bytes())
-		c.budget.Evicted.Add(1)
-		c.RPC.Finish(u.request, statusNoMemory, nil)
+	case u.evicted.Swap(false) && c.uploaded-u.lastUploaded < int64(c.InitialWindow())/4:
+		c.config.Budget.Refuse(c.config.Client, u.memory.Bytes())
+		c.config.Budget.Evicted.Add(1)
+		c.finish(u.request, statusNoMemory, nil)
 	default:
 		u.window.Release()
 		u.lastUploaded = c.uploaded
 		u.memory.Resume()
-		u.memory.Stall(u, c.client, u.lastUploaded)
-		c.RPC.Pause(u.request.Stream, false)
+		u.memory.Stall(u, c.config.Client, u.lastUploaded)
+		c.Pause(u.request.Stream, false)
 	}
 }
 
@@ -119,6 +112,7 @@ func (u *upload) complete() (memory serve.Reservation) {
 }
 
 func (u *upload) release() {
+	u.request.upload = nil
 	u.request = nil
 	u.conn.uploads.Remove(u.element)
 	u.memory.Release()

@@ -13,7 +13,7 @@ type manual struct {
 	serve.Host
 }
 
-func (*manual) Now() port.Instant       { return 0 }
+func (*manual) Now() port.Instant       { return 1 }
 func (*manual) Lock()                   {}
 func (*manual) Unlock()                 {}
 func (*manual) Flush()                  {}
@@ -25,12 +25,12 @@ func (*manual) After(time.Duration, func()) (stop func()) { return func() {} }
 func TestUpload_StallsOnlyWithItsConnection(t *testing.T) {
 	host := new(manual)
 	budget := serve.NewBudget(serve.BudgetConfig{Host: host, Bytes: 32 << 20})
-	c := NewConn(host, ConnConfig{Config: Config{Config: Windows()}, Budget: budget})
-	var idle, busy Request
-	(*reassembler)(c).Reserve(&idle, 0, 1<<20)
-	(*reassembler)(c).Reserve(&busy, 100<<10, 1<<20)
+	c := NewConn(host, Config{Config: Windows(), Budget: budget})
+	idle, busy := Request{Method: methods[one]}, Request{Method: methods[one]}
+	c.reserveUpload(&idle, 0, 1<<20)
+	c.reserveUpload(&busy, 100<<10, 1<<20)
 	for want := range int64(2) {
-		if idle.Owner.(*upload).Evict(); budget.Evicted.Load() != want {
+		if idle.upload.Evict(); budget.Evicted.Load() != want {
 			t.Errorf("%d uploads are evicted, want %d", budget.Evicted.Load(), want)
 		}
 	}
@@ -43,11 +43,11 @@ func TestUpload_AnImportDoesNotBlockOtherConnections(t *testing.T) {
 	budget := serve.NewBudget(serve.BudgetConfig{Host: host, Bytes: 128 << 20})
 	var conns []*Conn
 	upload := func(client string, requests int) (granted int) {
-		config := ConnConfig{Config: Config{Config: Windows()}, Budget: budget, Client: client}
+		config := Config{Config: Windows(), Budget: budget, Client: client}
 		c := NewConn(host, config)
 		conns = append(conns, c)
 		for range requests {
-			reserved, refusal := (*reassembler)(c).Reserve(new(Request), 0, 1<<20)
+			reserved, refusal := c.reserveUpload(&Request{Method: methods[one]}, 0, 1<<20)
 			if refusal != nil {
 				t.Fatal(refusal)
 			}

@@ -7,21 +7,21 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// WatchEncoder encodes the responses of a watch stream. Watchers share the memory of their encoded
+// watchEncoder encodes the responses of a watch stream. Watchers share the memory of their encoded
 // events; only the preceding fields are encoded for each.
-type WatchEncoder struct {
+type watchEncoder struct {
 	// header is the encoding of cachedHeader.
 	header       []byte
 	cachedHeader Header
 	// message is the last response. Its parts are prefix and events.
-	message        Encoded
+	message        encoded
 	parts          [2]mem.Buffer
 	prefix, events mem.SliceBuffer
 }
 
 // Encode encodes a WatchResponse. The next call overwrites the result, so the sender must have
 // copied it by then. detcd's gRPC server does; grpc-go's would not.
-func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
+func (e *watchEncoder) Encode(h Header, r *watch.Response) *encoded {
 	withoutEvents := *r
 	withoutEvents.Events = nil
 	e.prefix = withoutEvents.Append(mark.Recycle(e.prefix), e.headerAt(h, r.Revision))
@@ -33,7 +33,7 @@ func (e *WatchEncoder) Encode(h Header, r *watch.Response) *Encoded {
 	return &e.message
 }
 
-func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
+func (e *watchEncoder) headerAt(h Header, revision int64) []byte {
 	h.Revision = revision
 	if h != e.cachedHeader {
 		e.header = h.appendFields(mark.Recycle(e.header))
@@ -45,8 +45,8 @@ func (e *WatchEncoder) headerAt(h Header, revision int64) []byte {
 // maxResponseOverhead bounds a response and its prefix, excluding events and cancel reason.
 const maxResponseOverhead = maxHeaderLen + 48
 
-// EncodeSmall encodes the first n responses with their prefixes: as many as fit in one chunk.
-func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Response) (_ mem.BufferSlice, n int) {
+// encodeSmall encodes the first n responses with their prefixes: as many as fit in one chunk.
+func (e *watchEncoder) encodeSmall(c *Codec, h Header, responses []watch.Response) (_ mem.BufferSlice, n int) {
 	size := 0
 	for ; n < len(responses) && responses[n].Large == nil; n++ {
 		responseSize := maxResponseOverhead + len(responses[n].Events) + len(responses[n].CancelReason)
@@ -73,9 +73,9 @@ func (e *WatchEncoder) EncodeSmall(c *Codec, h Header, responses []watch.Respons
 }
 
 // lazyWatch returns a WatchResponse whose events are read while it is sent.
-func lazyWatch(before []byte, events *watch.Large) *Encoded {
+func lazyWatch(before []byte, events *watch.Large) *encoded {
 	size, next := events.Pieces()
-	return &Encoded{lazy: &lazyMessage{len(before) + size, func() (chunk []byte, err error) {
+	return &encoded{lazy: &lazyMessage{len(before) + size, func() (chunk []byte, err error) {
 		if chunk, before = before, nil; chunk == nil {
 			return next()
 		}
@@ -84,4 +84,4 @@ func lazyWatch(before []byte, events *watch.Large) *Encoded {
 }
 
 // Forget drops the reference to the events that were sent.
-func (e *WatchEncoder) Forget() { e.events = nil }
+func (e *watchEncoder) Forget() { e.events = nil }

@@ -19,7 +19,7 @@ func TestWatchEncoder_WritesWhatTheResponseSays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var e WatchEncoder
+	var e watchEncoder
 	responses := []watch.Response{
 		{Revision: 9, Created: true},
 		{WatchID: -1, Revision: 9, Created: true, Canceled: true, CancelReason: strings.Repeat("long ", 100)},
@@ -59,9 +59,9 @@ func TestWatchEncoder_SmallResponsesGoTogether(t *testing.T) {
 			CompactRevision: 1 << 62, CancelReason: strings.Repeat("r", int(i%200)), Events: make([]byte, i%7)})
 	}
 	out[500].Events = make([]byte, chunkSize.Get())
-	var together, alone WatchEncoder
+	var together, alone watchEncoder
 	for len(out) > 0 {
-		data, n := together.EncodeSmall(NewCodec(), h, out)
+		data, n := together.encodeSmall(newCodec(), h, out)
 		if (n == 0) != (len(out[0].Events) == chunkSize.Get()) || data.Len() > chunkSize.Get() {
 			t.Fatalf("%d responses in %d bytes", n, data.Len())
 		}

@@ -83,9 +83,9 @@ func (c *conversation) execute(name string, args []string) {
 		c.api.Stop()
 		c.last = true
 	case "shutdown":
-		c.front.RPC.Shutdown(c.now)
+		c.front.Shutdown(c.now)
 	case "receiving":
-		c.received = append(c.received, strconv.FormatBool(c.front.RPC.Receiving()))
+		c.received = append(c.received, strconv.FormatBool(c.front.Receiving()))
 	case "accepts":
 		c.received = append(c.received, strconv.FormatBool(c.api.Accepts(clientAddress)))
 	default:

@@ -149,8 +149,8 @@ func (c *conversation) endExchange() {
 	c.streams = []*stream{c.bystander}
 	c.restore()
 	c.front.Trim()
-	_, unconsumed, sendWindow := c.front.RPC.Windows()
-	if open := c.front.RPC.Open(); open != 1 || unconsumed != 0 || sendWindow != defaultWindow {
+	_, unconsumed, sendWindow := c.front.Windows()
+	if open := c.front.Open(); open != 1 || unconsumed != 0 || sendWindow != defaultWindow {
 		c.fail(invariantReleased, "%d streams are open, %d bytes unconsumed, and the window is %d",
 			open, unconsumed, sendWindow)
 	}
@@ -200,7 +200,7 @@ func (c *conversation) settle() {
 			c.runTask()
 			c.checkAccounting()
 			c.maybeCancelList()
-		case c.front.RPC.Pending() > 0:
+		case c.front.Pending() > 0:
 			c.read(c.front.Output([]byte{}))
 		case !c.acknowledge():
 			c.front.Drained()

@@ -12,9 +12,9 @@ import (
 // This file has stand-ins for the handlers of netio/apiserver, which need goroutines.
 
 // library is a method outside etcd's API, as gRPC reflection is.
-var library = frontend.RPCMethod{Path: "/library/Echo", SingleRequest: true, Unary: true}
+var library = frontend.Method{Path: "/library/Echo", SingleRequest: true, Unary: true}
 
-func find(path string) (*frontend.RPCMethod, string) {
+func find(path string) (*frontend.Method, string) {
 	if path == library.Path {
 		return &library, ""
 	}
@@ -36,7 +36,7 @@ func (s *server) handleLibrary(stream *frontend.Stream) {
 // they arrive, whatever the client's windows. That of /early ends after the first chunk, and /hold
 // reads nothing.
 func (s *server) handlePlain(e *frontend.Event) {
-	conn := s.front.RPC
+	conn := s.front
 	r := e.Request
 	switch {
 	case e.Kind == frontend.Aborted:

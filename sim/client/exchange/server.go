@@ -104,15 +104,18 @@ func (s *server) serves() bool {
 
 // connect replaces the connection. One that is not plain serves only gRPC.
 func (s *server) connect(plain bool) {
-	config := frontend.Config{Config: frontend.Windows(), MaxMessage: 50_000, Find: find, Plain: plain}
+	config := frontend.Config{Config: frontend.Windows(), MaxMessage: 50_000, Find: find,
+		Budget: s.api.Budget, Client: clientAddress}
+	if plain {
+		config.HTTP = s.handlePlain
+	}
 	config.MaxStreams = 20
 	config.MaxHeaderBytes = 48 << 10
 	config.MaxOutput = []int{300, 20_000}[s.rng.Intn(2)]
 	config.MaxQueuedBytes = 48 << 10
 	config.PingAfter = time.Hour
 	config.MinPingInterval = 5 * time.Second
-	s.front = frontend.NewConn(s, frontend.ConnConfig{
-		Config: config, Budget: s.api.Budget, Client: clientAddress, HTTP: s.handlePlain})
+	s.front = frontend.NewConn(s, config)
 }
 
 // receive passes bytes to the connection, and begins its new calls together.
@@ -120,14 +123,13 @@ func (s *server) receive(b []byte) {
 	s.front.Receive(s.now, b, &s.batch)
 	var calls []*serve.Call
 	for _, stream := range s.batch.Streams {
-		method, isAPI := stream.Method().Owner.(*frontend.Method)
-		if !isAPI {
+		if !stream.Method().IsAPI() {
 			s.handleLibrary(stream)
 			continue
 		}
 		l := &link{server: s}
 		caller := frontend.Caller(stream, cmp.Or(stream.Field("client"), clientAddress))
-		s.api.Open(&l.CallTransport, l, stream, method, caller)
+		s.api.Open(&l.CallTransport, l, stream, stream.Method(), caller)
 		s.links = append(s.links, l)
 		calls = append(calls, &l.Call)
 	}

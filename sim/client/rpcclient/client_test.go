@@ -2,29 +2,103 @@ package rpcclient
 
 import (
 	"bytes"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/api/http2"
+	"github.com/detcd/detcd/node/port"
 )
 
-var method = &frontend.RPCMethod{Path: "/test.Test/One", SingleRequest: true}
+var method = &frontend.Method{Path: "/test.Test/One", SingleRequest: true}
+
+// idle is a frontend.Transport without time or concurrency.
+type idle struct{}
+
+func (idle) Now() port.Instant            { return 1 }
+func (idle) Lock()                        {}
+func (idle) Unlock()                      {}
+func (idle) Flush()                       {}
+func (idle) Schedule(frontend.Task, bool) {}
+
+// server serves all paths by one method. Its calls return each message, and end with an error at
+// one that begins with an x. A client stream ends with another.
+type server struct {
+	*frontend.Conn
+	batch frontend.Batch
+	// waits have not begun to respond, and running have.
+	waits, running []*frontend.Stream
+}
+
+func newServer(limits http2.Config, m *frontend.Method) *server {
+	return &server{Conn: frontend.NewConn(idle{}, frontend.Config{Config: limits, MaxMessage: 1 << 20,
+		Find: func(string) (*frontend.Method, string) { return m, "" }})}
+}
+
+func (s *server) receive(t *rapid.T, b []byte) {
+	if s.Receive(1, b, &s.batch); s.Err() != nil {
+		t.Fatal(s.Err())
+	}
+	s.waits = append(s.waits, s.batch.Streams...)
+}
+
+// respond lets some of the waiting calls begin to respond.
+func (s *server) respond(from, to int) {
+	s.running = append(s.running, s.waits[from:to]...)
+	s.waits = slices.Delete(s.waits, from, to)
+}
+
+// output advances the running calls, and returns their bytes.
+func (s *server) output() []byte {
+	s.running = slices.DeleteFunc(s.running, echo)
+	return s.Output(nil)
+}
+
+// echo advances a call, and reports whether it has ended.
+func echo(s *frontend.Stream) bool {
+	var err error
+	for err == nil && s.Ended() == nil {
+		var progress port.Progress
+		if progress, err = s.Push(); progress == port.Stalled {
+			return false
+		} else if progress == port.Moving {
+			continue
+		}
+		var message []byte
+		var received bool
+		switch message, received, err = s.Receive(); {
+		case err == io.EOF && s.Method().SingleRequest:
+			s.Finish(nil)
+			return true
+		case err == io.EOF:
+			err = status.Error(codes.NotFound, "no more")
+		case bytes.HasPrefix(message, []byte("x")):
+			err = status.Error(codes.NotFound, "no 100% "+string(message[:2]))
+		case received:
+			err = s.Send(frontend.Buffered(mem.BufferSlice{mem.SliceBuffer(message)}))
+		case err == nil:
+			return false
+		}
+	}
+	s.Finish(status.Convert(err))
+	return true
+}
 
 // talk is a client and the server's side of its connection, with bytes under way between them.
 type talk struct {
 	t        *rapid.T
 	c        *Client
-	s        *frontend.RPCConn
+	s        *server
 	up, down []byte
-	in       frontend.RPCBatch
-	waits    []*frontend.Request
 	answers  map[uint32]Response
 }
 
@@ -39,20 +113,8 @@ func (k *talk) pieces(b *[]byte, each func([]byte)) {
 // exchange carries some bytes each way.
 func (k *talk) exchange() {
 	k.up = append(k.up, k.c.Output()...)
-	k.pieces(&k.up, func(b []byte) {
-		k.s.Receive(1, b, &k.in)
-		for _, e := range k.in.Events {
-			switch e.Kind {
-			case frontend.Call:
-				e.Request.Owner = string(e.Data)
-				k.waits = append(k.waits, e.Request)
-			case frontend.Aborted:
-			default:
-				k.t.Fatalf("an event of kind %d: %v", e.Kind, k.s.Err())
-			}
-		}
-	})
-	k.down = append(k.down, k.s.Output(nil)...)
+	k.pieces(&k.up, func(b []byte) { k.s.receive(k.t, b) })
+	k.down = append(k.down, k.s.output()...)
 	k.pieces(&k.down, func(b []byte) {
 		answers, err := k.c.Receive(b)
 		if err != nil {
@@ -67,18 +129,11 @@ func (k *talk) exchange() {
 	})
 }
 
-// answerOne answers one of the requests that wait: what begins with an x is not found.
+// answerOne answers one of the requests that wait.
 func (k *talk) answerOne() {
-	if len(k.waits) == 0 {
-		return
-	}
-	i := rapid.IntRange(0, len(k.waits)-1).Draw(k.t, "which")
-	r := k.waits[i]
-	k.waits = append(k.waits[:i], k.waits[i+1:]...)
-	if text := r.Owner.(string); strings.HasPrefix(text, "x") {
-		k.s.Finish(r, status.New(codes.NotFound, "no 100% "+text[:2]), nil)
-	} else {
-		k.s.Reply(r, []byte(text))
+	if len(k.s.waits) > 0 {
+		i := rapid.IntRange(0, len(k.s.waits)-1).Draw(k.t, "which")
+		k.s.respond(i, i+1)
 	}
 }
 
@@ -87,7 +142,7 @@ func TestClient_CallsAreAnsweredOnceOverAnyConnection(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		small := http2.Config{StreamWindow: rapid.IntRange(0, 1).Draw(rt, "window"), ConnWindow: 1, MaxOutput: 5000}
 		k := &talk{t: rt, answers: map[uint32]Response{}}
-		k.s = frontend.New(1, frontend.Config{Config: small, MaxMessage: 1 << 20, Find: func(string) (*frontend.RPCMethod, string) { return method, "" }})
+		k.s = newServer(small, method)
 		k.c = New(Config{Window: rapid.SampledFrom([]int{0, 1, 900}).Draw(rt, "of answers"),
 			Frame: rapid.SampledFrom([]int{0, 1, 900}).Draw(rt, "frame"), EndApart: rapid.Bool().Draw(rt, "end apart")})
 		asked, givenUp := map[uint32]string{}, map[uint32]bool{}
@@ -132,24 +187,11 @@ func TestClient_CallsAreAnsweredOnceOverAnyConnection(t *testing.T) {
 // finish carries and answers all that is left.
 func (k *talk) finish() {
 	for quiet := 0; quiet < 3; quiet++ {
-		for _, r := range k.waits {
-			if text := r.Owner.(string); strings.HasPrefix(text, "x") {
-				k.s.Finish(r, status.New(codes.NotFound, "no 100% "+text[:2]), nil)
-			} else {
-				k.s.Reply(r, []byte(text))
-			}
-		}
-		k.waits = nil
+		k.s.respond(0, len(k.s.waits))
 		up := append(k.up, k.c.Output()...)
 		k.up = nil
-		k.s.Receive(1, up, &k.in)
-		for _, e := range k.in.Events {
-			if e.Kind == frontend.Call {
-				e.Request.Owner = string(e.Data)
-				k.waits = append(k.waits, e.Request)
-			}
-		}
-		down := append(k.down, k.s.Output(nil)...)
+		k.s.receive(k.t, up)
+		down := append(k.down, k.s.output()...)
 		k.down = nil
 		answers, err := k.c.Receive(down)
 		if err != nil {
@@ -158,7 +200,7 @@ func (k *talk) finish() {
 		for _, a := range answers {
 			k.answers[a.Stream] = a
 		}
-		if len(up)+len(down)+len(k.waits) > 0 {
+		if len(up)+len(down)+len(k.s.waits) > 0 {
 			quiet = 0
 		}
 	}

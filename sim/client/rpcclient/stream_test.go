@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"pgregory.net/rapid"
 
 	"github.com/detcd/detcd/node/api/frontend"
@@ -18,35 +17,23 @@ import (
 // own, in order.
 func TestClient_StreamsHaveTheirOwnMessagesInOrder(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		many := &frontend.RPCMethod{Path: "/test.Test/Many"}
-		s := frontend.New(1, frontend.Config{Config: http2.Config{StreamWindow: 1, ConnWindow: 1, MaxOutput: 5000}, MaxMessage: 1 << 20,
-			Find: func(string) (*frontend.RPCMethod, string) { return many, "" }})
+		many := &frontend.Method{Path: "/test.Test/Many"}
+		s := newServer(http2.Config{StreamWindow: 1, ConnWindow: 1, MaxOutput: 5000}, many)
 		c := New(Config{Window: rapid.SampledFrom([]int{0, 1, 900}).Draw(rt, "window"), Frame: rapid.SampledFrom([]int{0, 300}).Draw(rt, "frame")})
 		var ids []uint32
 		want, got, over := map[uint32][]string{}, map[uint32][]string{}, map[uint32]uint32{}
 		for range 3 {
 			ids = append(ids, c.OpenStream(many.Path, nil))
 		}
-		var in frontend.RPCBatch
 		cut := rapid.SampledFrom([]int{1 << 20, 1000, 13}).Draw(rt, "cut")
 		exchange := func() (quiet bool) {
 			up := c.Output()
 			quiet = len(up) == 0
 			for piece := range slices.Chunk(up, cut) {
-				s.Receive(1, piece, &in)
-				for _, e := range in.Events {
-					switch e.Kind {
-					case frontend.StreamMessage: // comes back
-						p := frontend.Prefix(len(e.Data), false)
-						s.Header(e.Request, nil)
-						s.Data(e.Request.Stream, false, p[:], e.Data)
-						s.Consumed(e.Request.Stream, e.Size)
-					case frontend.Closed:
-						s.Finish(e.Request, status.New(codes.NotFound, "no more"), nil)
-					}
-				}
+				s.receive(rt, piece)
 			}
-			down := s.Output(nil)
+			s.respond(0, len(s.waits))
+			down := s.output()
 			for piece := range slices.Chunk(down, cut) {
 				answers, err := c.Receive(bytes.Clone(piece))
 				if err != nil {

@@ -18,10 +18,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/netio/apiserver/web"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/frontend"
 )
 
 // serveJSON serves one HTTP connection with the server's own gateway. Its calls use one simulated
@@ -45,7 +45,7 @@ func bridge(client, member net.Conn) error {
 		return err
 	}
 	defer conn.Close()
-	gateway, err := web.NewGateway(conn, apiserver.MessageBytes(call.DefaultLimits()))
+	gateway, err := web.NewGateway(conn, frontend.MessageBytes(call.DefaultLimits()))
 	if err != nil {
 		return err
 	}

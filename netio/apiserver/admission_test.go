@@ -42,8 +42,8 @@ func (p *passage) forget() {
 func roundTheAdmitter(t *testing.T) (round []string, asked int) {
 	t.Helper()
 	seen := &passage{seen: map[string]bool{}}
-	d, conn, ctx := situated(t, "well", func(c *ServicesConfig) { c.Admitter.OnCall = seen.record })
-	for _, m := range apiMethods(d.rpcServer) {
+	d, conn, ctx := situated(t, "well", func(c *Config) { c.Admitter.OnCall = seen.record })
+	for _, m := range apiMethods(d.conns) {
 		asked++
 		seen.forget()
 		_ = m.ask(ctx, conn, sampleRequests[m.name])

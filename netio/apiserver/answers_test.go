@@ -84,7 +84,7 @@ type apiMethod struct {
 func (m apiMethod) full() string { return "/" + m.service + "/" + m.name }
 
 // apiMethods are all methods that are registered, in order.
-func apiMethods(s *RPCServer) (all []apiMethod) {
+func apiMethods(s *connServer) (all []apiMethod) {
 	for service, info := range s.GetServiceInfo() {
 		if apart(service) {
 			continue
@@ -130,7 +130,7 @@ func bare(t testing.TB, address string) *grpc.ClientConn {
 
 // situated is a member of its own, in one of the situations of testdata/answers.txt, behind an API
 // server.
-func situated(t *testing.T, situation string, change ...func(*ServicesConfig)) (*Services, *grpc.ClientConn, context.Context) {
+func situated(t *testing.T, situation string, change ...func(*Config)) (*Server, *grpc.ClientConn, context.Context) {
 	t.Helper()
 	b := apitest.NewSingle()
 	b.Grant(7)
@@ -149,7 +149,7 @@ func situated(t *testing.T, situation string, change ...func(*ServicesConfig)) (
 	case "stopping":
 		b.Stopped = true
 	}
-	d, address := openedServer(t, b, func(c *ServicesConfig) {
+	d, address := openedServer(t, b, func(c *Config) {
 		for _, f := range change {
 			f(c)
 		}
@@ -179,7 +179,7 @@ func TestAnswers_OfAMemberThatCanNotDoAll(t *testing.T) {
 	for _, situation := range []string{"learner", "no leader", "stopping", "corrupt", "copying"} {
 		fmt.Fprintf(&out, "\n== %s\n", situation)
 		d, _, _ := situated(t, situation)
-		for _, m := range apiMethods(d.rpcServer) {
+		for _, m := range apiMethods(d.conns) {
 			_, conn, ctx := situated(t, situation)
 			say := func(form string, request proto.Message) {
 				answer := "answered"

@@ -2,15 +2,16 @@
 // metrics, traces and the slow request log. A Server starts and stops gRPC, HTTP (package web) and
 // the listeners (package listen) together. Package call defines the semantics of each call.
 //
-// Requests arrive on HTTP/2 connections, or from the gateway (InProcess). One goroutine reads each
+// Requests arrive on HTTP/2 connections, or from the gateway, in process. One goroutine reads each
 // connection, and any goroutine with output writes it. The listener provides TLS, and net/http
 // serves HTTP/1. API calls need no goroutine. Other services, such as reflection, have grpc-go
 // handlers, each in a goroutine.
 //
-// The servers are safe for concurrent use, but RegisterService must precede Serve.
+// A Server is safe for concurrent use, but RegisterService must precede Serve.
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -22,20 +23,45 @@ import (
 
 	"github.com/detcd/detcd/netio/apiserver/requestlog"
 	"github.com/detcd/detcd/netio/apiserver/web"
+	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/tls"
+	"github.com/detcd/detcd/netio/tracing"
+	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/frontend"
+	"github.com/detcd/detcd/node/api/serve"
 )
 
-// Backend is the member that a Server serves.
+// Backend is the member that a Server serves. It is safe for concurrent use. The caller must
+// release the views that it returns.
 type Backend interface {
-	ServicesBackend
+	serve.Member
 	web.HealthSource
+	// SetTurnHooks registers hooks for the goroutine that runs a turn: hold before the turn, and do
+	// after it. do may run deferred work while free reports that the goroutine is idle. It must not
+	// block.
+	SetTurnHooks(hold func(), do func(free func() bool))
 }
 
 // Config configures a Server. Registry defaults to a new registry, and Logger to a no-op logger.
 type Config struct {
-	ServicesConfig
+	// Member is the member's configuration. A zero ElectionTimeout or WatchProgressInterval selects
+	// etcd's default.
+	config.Member
+	// Admitter admits and routes all calls. It logs to Member.Logger.
+	call.Admitter
+	// EntryTimes, if not nil, returns the timestamps of a recent Raft log entry.
+	EntryTimes func(index uint64) EntryTimes
+	// Tracer, if not nil, creates request spans, which metrics use as exemplars.
+	Tracer *tracing.Tracer
+	// Registry receives the server's metrics.
+	Registry *prometheus.Registry
+	// MemoryLimit returns the process's memory limit in bytes, which sizes the budget of its calls.
+	// Nil or math.MaxInt64 means no limit.
+	MemoryLimit func() int64
+	// MemoryFits is serve.BudgetConfig.Fits.
+	MemoryFits func(bytes int64) bool
 	// HealthTimeout bounds the read of /health. The default is 7 s, as in etcd.
 	HealthTimeout time.Duration
 	// Starting, if not nil, describes the member's startup phase, and returns "" once it has
@@ -45,6 +71,13 @@ type Config struct {
 	Stuck func() error
 	// Vars, if not nil, returns JSON values by name, which /debug/vars adds to those of expvar.
 	Vars func(context.Context) map[string]string
+
+	// largePinned is defaultLargePinned if 0. Only tests set it.
+	largePinned time.Duration
+	// stallTimeout is serve.BudgetConfig.StallTimeout. Only tests set it.
+	stallTimeout time.Duration
+	// poolBytes, if not 0, is a fixed size of the memory pool. Only tests set it.
+	poolBytes int64
 }
 
 // Traffic selects the protocols of a listener.
@@ -64,9 +97,33 @@ const (
 
 // Server is the client API server of one member.
 type Server struct {
+	config   Config
+	admitter *call.Admitter
+	backend  Backend
 	log      *zap.Logger
-	services *Services
-	web      *web.Server
+	slow     slowLog
+	requests *requestlog.Log
+	methods  *methodTable
+	traffic  trafficMetrics
+	host     host
+	frontend *frontend.Server
+	budget   *serve.Budget
+
+	// conns serves HTTP/2, and web HTTP/1 and the plain requests of conns. web's gateway makes its
+	// calls through inProcess.
+	conns     *connServer
+	web       *web.Server
+	inProcess inProcessConn
+
+	// inFlight counts the calls in progress, except long-lived streams.
+	inFlight atomic.Int64
+	// cancel stops the background goroutines.
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	// closed ends when no connection is left.
+	closed     context.Context
+	markClosed context.CancelFunc
+
 	// rejections logs TLS handshakes that fail.
 	rejections *tls.Rejections
 	// holdClients is set by HoldClients. Ready cancels starting, which releases the clients.
@@ -93,67 +150,88 @@ func New(c Config, b Backend) (*Server, error) {
 	if c.HealthTimeout == 0 {
 		c.HealthTimeout = 7 * time.Second
 	}
-	d := &Server{log: c.Logger, rejections: tls.NewRejections(logging.NewPort(c.Logger), "client")}
-	d.splitters = map[*listen.Splitter]Traffic{}
-	d.starting, d.markStarted = context.WithCancel(context.Background())
-	c.ConnContext = web.WithConn
-	d.services = NewServices(c.ServicesConfig, b)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
+	log := logging.NewPort(c.Logger)
+	srv := &Server{config: c, backend: b, log: c.Logger, requests: requestlog.New(&c.Member),
+		methods: newMethodTable(c.ExtensiveMetrics), rejections: tls.NewRejections(log, "client"),
+		splitters: map[*listen.Splitter]Traffic{}}
+	srv.admitter = &srv.config.Admitter
+	srv.admitter.Log = log
+	srv.slow.log = c.Logger
+	srv.host.log = c.Logger
+	srv.budget = serve.NewBudget(serve.BudgetConfig{
+		Host: &srv.host, Log: log, Fits: c.MemoryFits, StallTimeout: c.stallTimeout,
+	})
+	srv.frontend = srv.newFrontend()
+	srv.resizePool()
+	srv.initConns()
+	srv.inProcess.srv = srv
+	srv.inProcess.ctx, srv.inProcess.cancel = context.WithCancel(context.Background())
+	srv.traffic.init()
+	srv.registerMetrics(c.Registry)
 	var err error
-	d.web, err = web.New(web.Config{
+	srv.web, err = web.New(web.Config{
 		Member: c.Member, FilesMissing: c.FilesMissing, Stuck: c.Stuck, Vars: c.Vars, Registry: c.Registry,
-		MessageBytes: MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
-		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: d.services.Budget(),
-	}, b, d.services.InProcess())
+		MessageBytes: frontend.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
+		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: srv.budget,
+	}, b, &srv.inProcess)
 	if err != nil {
 		return nil, err
 	}
-	return d, nil
+	b.SetTurnHooks(srv.conns.Hold, srv.conns.Release)
+	srv.starting, srv.markStarted = context.WithCancel(context.Background())
+	srv.closed, srv.markClosed = context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
+	srv.cancel = cancel
+	srv.running.Go(func() { srv.tickLoop(ctx) })
+	srv.running.Go(func() { srv.prepareUsage(ctx) })
+	return srv, nil
 }
 
 // Serve serves l in the background, until Close. With credentials it requires TLS, unless plain
 // also allows plaintext.
-func (d *Server) Serve(l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic) {
-	s := listen.NewSplitter(l, credentials, plain, d.logRejection)
-	if d.holdClients.Load() && !listen.InProcess(l.Addr()) {
-		s.Hold(d.starting, isDiagnostic)
+func (srv *Server) Serve(l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic) {
+	s := listen.NewSplitter(l, credentials, plain, srv.logRejection)
+	if srv.holdClients.Load() && !listen.InProcess(l.Addr()) {
+		s.Hold(srv.starting, isDiagnostic)
 	}
-	d.mu.Lock()
-	d.splitters[s] = traffic
-	d.mu.Unlock()
-	scope := Scope{GRPC: traffic == All || traffic == GRPC}
+	srv.mu.Lock()
+	srv.splitters[s] = traffic
+	srv.mu.Unlock()
+	scope := listenerScope{GRPC: traffic == All || traffic == GRPC}
 	switch traffic {
 	case All, HTTP:
-		scope.Plain = d.web.Main()
-		d.serving.Go(func() { _ = d.web.Serve(s.HTTP1) })
+		scope.Plain = srv.web.Main()
+		srv.serving.Go(func() { _ = srv.web.Serve(s.HTTP1) })
 	case Metrics:
-		scope.Plain = d.web.Metrics()
-		d.serving.Go(func() { _ = d.web.ServeMetrics(s.HTTP1) })
+		scope.Plain = srv.web.Metrics()
+		srv.serving.Go(func() { _ = srv.web.ServeMetrics(s.HTTP1) })
 	case GRPC:
 		s.HTTP1.Close()
 	}
-	d.serving.Go(func() { _ = d.services.Serve(s.HTTP2, scope) })
-	d.serving.Go(func() {
+	srv.serving.Go(func() { _ = srv.conns.Serve(s.HTTP2, scope) })
+	srv.serving.Go(func() {
 		if err := s.Serve(); err != nil && err != net.ErrClosed {
-			d.log.Warn("stopped accepting clients", zap.String("address", l.Addr().String()), zap.Error(err))
+			srv.log.Warn("stopped accepting clients", zap.String("address", l.Addr().String()), zap.Error(err))
 		}
 	})
 }
 
 // logRejection logs a connection that failed before its protocol was known.
-func (d *Server) logRejection(r listen.Rejection) {
+func (srv *Server) logRejection(r listen.Rejection) {
 	if r.TLS != nil {
-		d.rejections.Log(r.TLS, r.Err)
+		srv.rejections.Log(r.TLS, r.Err)
 		return
 	}
-	d.log.Debug("rejected connection on client endpoint", zap.String("remote-addr", r.Conn.RemoteAddr().String()), zap.String("server-name", ""), zap.Error(r.Err))
+	srv.log.Debug("rejected connection on client endpoint", zap.String("remote-addr", r.Conn.RemoteAddr().String()), zap.String("server-name", ""), zap.Error(r.Err))
 }
 
 // SetNotServing makes gRPC health checks report that the member no longer serves clients.
-func (d *Server) SetNotServing() { d.services.SetNotServing() }
+func (srv *Server) SetNotServing() { srv.frontend.SetServing(false) }
 
 // Ready makes health checks report that the member serves clients, and releases held connections.
-func (d *Server) Ready() {
-	d.web.Ready()
-	d.services.Ready()
-	d.markStarted()
+func (srv *Server) Ready() {
+	srv.web.Ready()
+	srv.frontend.SetServing(true)
+	srv.markStarted()
 }

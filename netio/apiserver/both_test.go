@@ -86,29 +86,29 @@ var makers = []struct {
 		t.Cleanup(s.Stop)
 		return s
 	}},
-	{"ours", func(t testing.TB) server { return newServer(t, RPCConfig{}) }},
+	{"ours", func(t testing.TB) server { return newServer(t, connConfig{}) }},
 }
 
 // ourServer serves what was registered, and plain.
 type ourServer struct {
-	*RPCServer
+	*connServer
 	plain http.Handler
 }
 
 func (s *ourServer) Serve(l net.Listener) error {
-	return s.RPCServer.Serve(l, Scope{GRPC: true, Plain: s.plain})
+	return s.connServer.Serve(l, listenerScope{GRPC: true, Plain: s.plain})
 }
 
-func newServer(t testing.TB, c RPCConfig) *ourServer {
+func newServer(t testing.TB, c connConfig) *ourServer {
 	if c.MaxMessage == 0 {
 		c.MaxMessage = maxMessage
 	}
 	if c.Codec == nil {
 		c.Codec = encoding.GetCodecV2("proto")
 	}
-	s := NewRPCServer(c)
+	s := newConnServer(c)
 	t.Cleanup(s.Close)
-	return &ourServer{RPCServer: s}
+	return &ourServer{connServer: s}
 }
 
 // handshaken tells the library what a handshake has found that the listener has made.

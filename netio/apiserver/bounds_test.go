@@ -33,7 +33,7 @@ func TestSend_ACanceledCallerHandsOverALongWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer inner.Close()
-	c := newConn(newServer(t, RPCConfig{}).RPCServer, inner, Scope{})
+	c := newConn(newServer(t, connConfig{}).connServer, inner, listenerScope{})
 	if c.socket.raw == nil {
 		t.Skip("on this system every write has a goroutine")
 	}

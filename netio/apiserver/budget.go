@@ -21,11 +21,8 @@ const (
 	resizeInterval                          = 250 * time.Millisecond
 )
 
-// Budget returns the memory budget of all calls.
-func (srv *Services) Budget() *serve.Budget { return srv.budget }
-
 // resizePool sizes the calls' budget from the memory limit and the data size.
-func (srv *Services) resizePool() {
+func (srv *Server) resizePool() {
 	pool, ceiling := int64(maxPoolBytes), int64(math.MaxInt64)
 	if memoryLimit := srv.config.MemoryLimit; memoryLimit != nil && memoryLimit() != math.MaxInt64 {
 		w := &srv.frontend.Watches

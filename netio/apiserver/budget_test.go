@@ -25,7 +25,7 @@ import (
 
 // exhaust reserves all that a share can get, until release is called. With LargeReads that leaves
 // the reserve.
-func exhaust(t *testing.T, srv *Services, share serve.Share) (release func()) {
+func exhaust(t *testing.T, srv *Server, share serve.Share) (release func()) {
 	var held [3]serve.Reservation
 	_, size := srv.budget.Usage(share)
 	reserve := func(i int, share serve.Share, bytes int64) {
@@ -47,8 +47,8 @@ func exhaust(t *testing.T, srv *Services, share serve.Share) (release func()) {
 	}
 }
 
-func withLeastBudget(t *testing.T, b ServicesBackend) (*Services, string) {
-	srv, address := openedServer(t, b, func(c *ServicesConfig) {
+func withLeastBudget(t *testing.T, b Backend) (*Server, string) {
+	srv, address := openedServer(t, b, func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 		c.stallTimeout = 50 * time.Millisecond
 	})
@@ -56,7 +56,7 @@ func withLeastBudget(t *testing.T, b ServicesBackend) (*Services, string) {
 	return srv, address
 }
 
-func awaitWaiter(t *testing.T, srv *Services) {
+func awaitWaiter(t *testing.T, srv *Server) {
 	apitest.Until(t, apitest.TimeoutContext(t), "a call waits for memory", func() bool {
 		return len(srv.budget.Waiting()) > 0
 	})
@@ -265,7 +265,7 @@ func TestBudget_AJSONResponseIsChargedUntilItsRequestEnds(t *testing.T) {
 	d, request := web.NewDelivery(ctx, httptest.NewRecorder())
 	call, expire := context.WithCancel(request)
 	defer expire()
-	_, err := pb.NewKVClient(srv.InProcess()).Range(call, &pb.RangeRequest{Key: []byte("a")})
+	_, err := pb.NewKVClient(&srv.inProcess).Range(call, &pb.RangeRequest{Key: []byte("a")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -327,7 +327,7 @@ func (w watcher) wantOnly(revision int64) {
 // The client does not retry, has a watch open, and sends more than the pool at once.
 func TestBudget_ABurstOfWritesWaits(t *testing.T) {
 	ctx := apitest.TimeoutContext(t)
-	srv, address := openedServer(t, apitest.NewSingle(), func(c *ServicesConfig) {
+	srv, address := openedServer(t, apitest.NewSingle(), func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 	})
 	defer closed(srv, ctx)
@@ -352,7 +352,7 @@ func TestBudget_ABurstOfWritesWaits(t *testing.T) {
 func TestBudget_ContendersAreNotRefused(t *testing.T) {
 	const small, large = 200, 8
 	b, ctx := apitest.NewSingle(), apitest.TimeoutContext(t)
-	srv, address := openedServer(t, b, func(c *ServicesConfig) {
+	srv, address := openedServer(t, b, func(c *Config) {
 		c.MemoryLimit = func() int64 { return 256 << 20 }
 	})
 	defer closed(srv, ctx)
@@ -397,14 +397,14 @@ func TestRangeStream_IsRetriedByGRPCAndOutlastsAStop(t *testing.T) {
 	attempts := make(chan error, 2)
 	attempts <- core.ErrNotProposable
 	attempts <- nil
-	srv, address := openedServer(t, b, func(c *ServicesConfig) {
+	srv, address := openedServer(t, b, func(c *Config) {
 		c.Admit = func(string) error { return <-attempts }
 	})
 	defer closed(srv, apitest.TimeoutContext(t))
 	chunk := new(pb.RangeStreamResponse)
 	read := unread(t, address, pb.KV_RangeStream_FullMethodName,
 		&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, chunk)
-	srv.EndStreams()
+	srv.endStreams()
 	for keys := 0; keys < 100; keys += len(chunk.RangeResponse.Kvs) {
 		if err := read(); err != nil {
 			t.Fatalf("after %d keys: %v", keys, err)

@@ -59,7 +59,7 @@ func TestGateway_AStalledUploadIsEvicted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d, address := openedAPIServer(t, apitest.NewSingle(), nil)
-			budget, url := d.services.Budget(), "http://"+address+"/v3/kv/put"
+			budget, url := d.budget, "http://"+address+"/v3/kv/put"
 			body, upload := io.Pipe()
 			defer upload.Close()
 			go func() { _, _ = io.WriteString(upload, strings.Repeat(" ", 200<<10)) }()
@@ -96,7 +96,7 @@ func TestGateway_ARequestIsChargedBeforeItIsDecoded(t *testing.T) {
 	d, address := openedAPIServer(t, apitest.NewSingle(), func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 	})
-	budget := d.services.Budget()
+	budget := d.budget
 	list := func(s string, n int) string { return "[" + strings.Repeat(s+",", n-1) + s + "]" }
 	txn := func(compare string, compares, txns int) string {
 		inner := `{"request_txn":{"compare":` + list(compare, compares) + `}}`
@@ -135,7 +135,7 @@ func TestGateway_ALargeHeaderIsCharged(t *testing.T) {
 		for range 50 { // more than may be held at once
 			expect(200_000, "200 OK")
 		}
-		budget := d.services.Budget()
+		budget := d.budget
 		apitest.Until(t, apitest.TimeoutContext(t), "the memory is released", func() bool {
 			used, _ := budget.Usage(serve.Calls)
 			return used == 0

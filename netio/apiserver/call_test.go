@@ -71,12 +71,12 @@ func lookupAsk(path string) *frontend.Method {
 
 // starting is a server that has begin called with each call of the method Ask.
 func starting(t *testing.T, w way, limits ours.Config, begin func(*frontend.Stream)) dialer {
-	return startingWithin(t, w, RPCConfig{HTTP2: limits}, begin)
+	return startingWithin(t, w, connConfig{HTTP2: limits}, begin)
 }
 
-func startingWithin(t *testing.T, w way, config RPCConfig, begin func(*frontend.Stream)) dialer {
+func startingWithin(t *testing.T, w way, config connConfig, begin func(*frontend.Stream)) dialer {
 	config.Lookup = lookupAsk
-	config.Start = func(calls []*frontend.Stream, _ *Peer) {
+	config.Start = func(calls []*frontend.Stream, _ *peerInfo) {
 		for _, c := range calls {
 			begin(c)
 		}

@@ -5,20 +5,13 @@ import (
 	"slices"
 )
 
-// Drain stops accepting requests, and waits until unary calls have finished or ctx is done. It ends
-// only lock waits. Metrics listeners still serve HTTP/1. Close must follow.
-func (d *Server) Drain(ctx context.Context) {
-	d.closeListeners(All, GRPC, HTTP)
-	d.services.Drain(ctx, d.web.Drain())
-}
-
-func (d *Server) closeListeners(kinds ...Traffic) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for s, traffic := range d.splitters {
+func (srv *Server) closeListeners(kinds ...Traffic) {
+	srv.mu.Lock()
+	defer srv.mu.Unlock()
+	for s, traffic := range srv.splitters {
 		if slices.Contains(kinds, traffic) {
 			_ = s.Close()
-			delete(d.splitters, s)
+			delete(srv.splitters, s)
 		}
 	}
 }
@@ -28,16 +21,29 @@ func (d *Server) closeListeners(kinds ...Traffic) {
 //
 // It waits for clients as long as ctx allows, even if all requests are complete. A client that has
 // not read the GOAWAY may be sending a write, and could not know its outcome.
-func (d *Server) Close(ctx context.Context) error {
-	d.web.End()
-	d.services.EndStreams()
-	d.closeListeners(All, GRPC, HTTP, Metrics)
+func (srv *Server) Close(ctx context.Context) error {
+	srv.web.End()
+	srv.endStreams()
+	srv.closeListeners(All, GRPC, HTTP, Metrics)
 	// HTTP first: the gateway's requests need gRPC.
-	d.web.Close(ctx)
+	srv.web.Close(ctx)
 	var err error
-	if !d.services.Close(ctx) {
+	if srv.conns.Shutdown(ctx) != nil && srv.inFlight.Load() != 0 {
 		err = ctx.Err()
 	}
-	d.serving.Wait()
+	srv.conns.Close()
+	srv.markClosed()
+	_ = srv.inProcess.Close() // never fails
+	srv.running.Wait()
+	srv.slow.flush()
+	srv.requests.Flush()
+	srv.serving.Wait()
 	return err
+}
+
+// endStreams sends GOAWAY, and ends all current and future long-lived streams.
+func (srv *Server) endStreams() {
+	srv.conns.SendGoAway()
+	srv.cancel()
+	srv.frontend.Stop()
 }

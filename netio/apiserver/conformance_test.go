@@ -36,7 +36,7 @@ func TestH2spec_AllCasesPass(t *testing.T) {
 		t.Run(w.name, func(t *testing.T) {
 			l, _ := w.open(t)
 			defer l.Close()
-			server := newServer(t, RPCConfig{HTTP2: http2.Config{MaxStreams: 1000}}) // or a case is skipped
+			server := newServer(t, connConfig{HTTP2: http2.Config{MaxStreams: 1000}}) // or a case is skipped
 			server.plain = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				io.Copy(io.Discard, r.Body)
 				io.WriteString(w, "hello, world")

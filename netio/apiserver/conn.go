@@ -20,8 +20,8 @@ import (
 // idleTimeout is how long an idle connection keeps its buffers.
 const idleTimeout = 3 * time.Second
 
-// Peer describes the client of a connection.
-type Peer struct {
+// peerInfo describes the client of a connection.
+type peerInfo struct {
 	// Addr is the remote address, and Host is listen.ClientKey(Addr).
 	Addr net.Addr
 	Host string
@@ -31,10 +31,10 @@ type Peer struct {
 
 // conn is the frontend.Transport of one socket.
 type conn struct {
-	server *RPCServer
+	server *connServer
 	socket *socket
-	peer   Peer
-	scope  Scope
+	peer   peerInfo
+	scope  listenerScope
 	// ctx is the parent of all request contexts. It ends with the connection.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -58,8 +58,8 @@ type conn struct {
 	lastRead port.Instant
 }
 
-func newConn(s *RPCServer, inner net.Conn, scope Scope) *conn {
-	c := &conn{server: s, scope: scope, socket: newSocket(inner), peer: Peer{Addr: inner.RemoteAddr(), Host: listen.ClientKey(inner.RemoteAddr())}}
+func newConn(s *connServer, inner net.Conn, scope listenerScope) *conn {
+	c := &conn{server: s, scope: scope, socket: newSocket(inner), peer: peerInfo{Addr: inner.RemoteAddr(), Host: listen.ClientKey(inner.RemoteAddr())}}
 	if tlsConn := listen.TLS(inner); tlsConn != nil {
 		c.peer.TLS = &credentials.TLSInfo{State: tlsConn.ConnectionState(),
 			CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}}

@@ -144,7 +144,7 @@ func TestStreams_WaitForDamagedValues(t *testing.T) {
 // In another order than that of keys, all values are read before the first is sent.
 func TestRangeStream_SortedNeedsMemory(t *testing.T) {
 	s := newPackedStore(t)
-	address := opened(t, s.Single, func(c *ServicesConfig) {
+	address := opened(t, s.Single, func(c *Config) {
 		c.MemoryLimit, c.poolBytes = func() int64 { return 1 }, 1<<20
 	})
 	kv := pb.NewKVClient(apitest.Dial(t, address).ActiveConnection())
@@ -175,7 +175,7 @@ func TestWrites_ThatWaitForAQuorumHoldUpNoReads(t *testing.T) {
 	const writes = 3 // so many fill their share of the least budget
 	s, ctx := alone{apitest.NewSingle(), call.Propose, make(chan struct{}, writes+1)}, apitest.TimeoutContext(t)
 	s.Put("k", string(make([]byte, 1<<20)))
-	kv := pb.NewKVClient(bare(t, opened(t, s, func(c *ServicesConfig) {
+	kv := pb.NewKVClient(bare(t, opened(t, s, func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 	})))
 	for range writes + 1 {

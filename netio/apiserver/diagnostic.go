@@ -19,7 +19,7 @@ import (
 // HTTP/2 handshake, so an isolated member would attract calls that the others could serve.
 //
 // This is not access control. Any client can claim to be diagnostic; see call.Admitter.Admit.
-func (d *Server) HoldClients() { d.holdClients.Store(true) }
+func (srv *Server) HoldClients() { srv.holdClients.Store(true) }
 
 // isDiagnostic classifies a connection by its first bytes.
 func isDiagnostic(prefix io.Reader, isHTTP2 bool) bool {

@@ -10,21 +10,23 @@ import (
 
 const drainPollInterval = 2 * time.Millisecond
 
-// Drain sends GOAWAY, ends the lock waits, and waits until no unary call is in flight and none can
-// arrive, or until ctx is done. gatewayBusy reports the same for HTTP. Streams continue, so leases
-// stay renewed.
-func (srv *Services) Drain(ctx context.Context, gatewayBusy func() bool) {
+// Drain stops accepting requests, and waits until no unary call is in flight and none can arrive,
+// or until ctx is done. It ends only lock waits. Streams continue, so leases stay renewed.
+// Metrics listeners still serve HTTP/1. Close must follow.
+func (srv *Server) Drain(ctx context.Context) {
+	srv.closeListeners(All, GRPC, HTTP)
+	gatewayBusy := srv.web.Drain()
 	srv.SetNotServing()
-	srv.rpcServer.SendGoAway()
+	srv.conns.SendGoAway()
 	srv.frontend.Drain()
 	srv.running.Go(srv.closeSilentConns)
-	for ctx.Err() == nil && (srv.rpcServer.Receiving() || gatewayBusy() || srv.hasUnaryCalls()) {
+	for ctx.Err() == nil && (srv.conns.Receiving() || gatewayBusy() || srv.hasUnaryCalls()) {
 		time.Sleep(drainPollInterval)
 	}
 }
 
 // hasUnaryCalls reports whether a unary call is in flight.
-func (srv *Services) hasUnaryCalls() bool {
+func (srv *Server) hasUnaryCalls() bool {
 	return slices.ContainsFunc(srv.methods.api, func(m *methodMetrics) bool {
 		var ended uint64
 		for code := range m.handled {
@@ -36,13 +38,13 @@ func (srv *Services) hasUnaryCalls() bool {
 
 // closeSilentConns keeps a client that reads nothing while it is idle from delaying first the drain
 // and then Close. It returns once the server is closed.
-func (srv *Services) closeSilentConns() {
+func (srv *Server) closeSilentConns() {
 	for wait := node.DrainTimeout; ; wait = 10 * drainPollInterval {
 		select {
 		case <-srv.closed.Done():
 			return
 		case <-time.After(wait):
-			srv.rpcServer.CloseIdle()
+			srv.conns.CloseIdle()
 		}
 	}
 }

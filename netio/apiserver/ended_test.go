@@ -24,12 +24,12 @@ func TestObserve_EndedWhileItSendsSaysWhy(t *testing.T) {
 	d, _ := openedServer(t, b, nil)
 	defer closed(d, context.Background())
 	ctx := apitest.TimeoutContext(t)
-	stream, err := v3electionpb.NewElectionClient(d.InProcess()).Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
+	stream, err := v3electionpb.NewElectionClient(&d.inProcess).Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, _ = stream.Header() // the first answer waits for its client
-	d.EndStreams()
+	d.endStreams()
 	for err == nil {
 		_, err = stream.Recv()
 	}
@@ -63,7 +63,7 @@ func TestStreams_AreNotEndedWithinAMessage(t *testing.T) {
 		_, err = backup.Header()
 	}
 	apitest.Until(t, ctx, "the event waits", func() bool { return d.frontend.Watches.Pending.Load() > 0 })
-	d.EndStreams()
+	d.endStreams()
 	if _, err := drain(backup, err); err != nil {
 		t.Errorf("the backup: %v", err)
 	}

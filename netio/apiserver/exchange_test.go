@@ -245,7 +245,7 @@ func TestExchanges_AreTheSameWithTheStandardLibrarysServer(t *testing.T) {
 				s.Serve(l)
 			})
 			got := c.hold(t, func(h http.Handler, l net.Listener) {
-				s := newServer(t, RPCConfig{})
+				s := newServer(t, connConfig{})
 				s.plain = h
 				s.Serve(l)
 			})
@@ -265,7 +265,7 @@ func TestExchanges_ABodyIsReadBesideTheHandler(t *testing.T) {
 	hold := func(handler func(*account, http.ResponseWriter, *http.Request)) {
 		c := exchangeCase{request: asks("POST", "/", "abc", "Expect", "100-continue"), handler: handler}
 		c.hold(t, func(h http.Handler, l net.Listener) {
-			s := newServer(t, RPCConfig{})
+			s := newServer(t, connConfig{})
 			s.plain = h
 			s.Serve(l)
 		})

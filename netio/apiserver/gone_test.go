@@ -20,7 +20,7 @@ func TestAPIServer_ARequestOfAStreamThatIsGoneIsNotBegun(t *testing.T) {
 	b := apitest.NewSingle()
 	b.Put("k", "v")
 	core, logged := observer.New(zap.InfoLevel)
-	all := linesTo(t, b, func(c *ServicesConfig) { c.Limits.QuotaBytes, c.Logger = 1, zap.New(core) })
+	all := linesTo(t, b, func(c *Config) { c.Limits.QuotaBytes, c.Logger = 1, zap.New(core) })
 	b.OnLinearize = func() { t.Error("a read was begun") }
 	before := b.Status().Applied
 	for _, path := range []string{pb.KV_Range_FullMethodName, pb.KV_Put_FullMethodName} {

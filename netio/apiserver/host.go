@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -28,14 +29,14 @@ const (
 
 // newFrontend returns the server of API calls. Each kind of long-running work gets half of the
 // CPUs.
-func (srv *Services) newFrontend() *frontend.Server {
+func (srv *Server) newFrontend() *frontend.Server {
 	c := &srv.config
 	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), minProgressInterval)
 	return frontend.NewServer(serve.Config{
 		Admitter: srv.admitter, Member: srv.backend, Host: &srv.host, Permits: max(1, runtime.GOMAXPROCS(0)/2),
 		Budget:          srv.budget,
 		ElectionTimeout: c.ElectionTimeout, LargePinned: cmp.Or(c.largePinned, defaultLargePinned),
-		Watch: watch.Options{FragmentBytes: MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
+		Watch: watch.Options{FragmentBytes: frontend.MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
 		// Jitter spreads the notifications of streams that started together.
 		ProgressInterval: func() time.Duration { return progress + rand.N(progress/10) },
 	}, func() serve.Pool { return new(sync.Pool) })
@@ -69,4 +70,18 @@ func (h *host) Panicked(value any) {
 	h.log.Error("a bug has ended a call: recovered from a panic in the request handler; please "+
 		"report this message",
 		zap.String("panic", fmt.Sprint(value)), zap.StackSkip("stack", 1))
+}
+
+// tickLoop ticks the frontend and resizes the memory budget, until ctx ends.
+func (srv *Server) tickLoop(ctx context.Context) {
+	for election, resize := time.Tick(srv.config.ElectionTimeout), time.Tick(resizeInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-election:
+			srv.frontend.Tick()
+		case <-resize:
+			srv.resizePool()
+		}
+	}
 }

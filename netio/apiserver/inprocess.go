@@ -19,10 +19,10 @@ import (
 	"github.com/detcd/detcd/node/core"
 )
 
-// InProcess is an in-process client connection, used by the gateway. It behaves like a network
+// inProcessConn is an in-process client connection, used by the gateway. It behaves like a network
 // connection, but does not copy a large event for each stream.
-type InProcess struct {
-	srv *Services
+type inProcessConn struct {
+	srv *Server
 	// ctx ends with Close. mu orders running.Add with that.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -30,10 +30,10 @@ type InProcess struct {
 	running sync.WaitGroup
 }
 
-var _ grpc.ClientConnInterface = (*InProcess)(nil)
+var _ grpc.ClientConnInterface = (*inProcessConn)(nil)
 
 // Invoke implements grpc.ClientConnInterface. It ignores all options except grpc.Header.
-func (in *InProcess) Invoke(ctx context.Context, path string, request, resp any, options ...grpc.CallOption) error {
+func (in *inProcessConn) Invoke(ctx context.Context, path string, request, resp any, options ...grpc.CallOption) error {
 	p, err := in.newPipe(ctx, path)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (in *InProcess) Invoke(ctx context.Context, path string, request, resp any,
 }
 
 // NewStream implements grpc.ClientConnInterface. The stream ends with ctx.
-func (in *InProcess) NewStream(ctx context.Context, _ *grpc.StreamDesc, path string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+func (in *inProcessConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, path string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	p, err := in.newPipe(ctx, path)
 	if err == nil {
 		err = in.begin(p)
@@ -69,7 +69,7 @@ func (in *InProcess) NewStream(ctx context.Context, _ *grpc.StreamDesc, path str
 }
 
 // Close cancels all calls, and waits for them to end.
-func (in *InProcess) Close() error {
+func (in *inProcessConn) Close() error {
 	in.mu.Lock()
 	in.cancel()
 	in.mu.Unlock()
@@ -77,7 +77,7 @@ func (in *InProcess) Close() error {
 	return nil
 }
 
-func (in *InProcess) newPipe(ctx context.Context, path string) (*pipe, error) {
+func (in *inProcessConn) newPipe(ctx context.Context, path string) (*pipe, error) {
 	m := in.srv.methods.byName[path]
 	if m == nil || m.api == nil {
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %s", path)
@@ -85,13 +85,13 @@ func (in *InProcess) newPipe(ctx context.Context, path string) (*pipe, error) {
 	header, _ := metadata.FromOutgoingContext(ctx)
 	return &pipe{
 		srv: in.srv, method: m, ctx: ctx, header: header, delivery: web.DeliveryFrom(ctx),
-		peer:     Peer{Addr: remoteOf(ctx), Host: forwardedFor(header), TLS: tlsOf(ctx)},
+		peer:     peerInfo{Addr: remoteOf(ctx), Host: forwardedFor(header), TLS: tlsOf(ctx)},
 		requests: make(chan request, 1), responses: make(chan response, 1),
 		started: make(chan struct{}), done: make(chan struct{}),
-	}, Validate(header)
+	}, validateMetadata(header)
 }
 
-func (in *InProcess) begin(p *pipe) error {
+func (in *inProcessConn) begin(p *pipe) error {
 	in.mu.Lock()
 	err := in.ctx.Err()
 	if err == nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // interceptStream counts and logs the reflection service, which uses grpc-go handlers.
-func (srv *Services) interceptStream(service any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func (srv *Server) interceptStream(service any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	m, start := srv.methods.byName[info.FullMethod], time.Now()
 	header, _ := metadata.FromIncomingContext(ss.Context())
 	srv.recordStart(m, firstValue(header, rpctypes.MetadataClientAPIVersionKey))

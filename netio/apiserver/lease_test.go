@@ -16,7 +16,7 @@ import (
 )
 
 func TestLease_WithEtcdsClient(t *testing.T) {
-	c := apitest.Dial(t, opened(t, apitest.NewSingle(), func(c *ServicesConfig) { c.Limits.MinLeaseTTL = 5 }))
+	c := apitest.Dial(t, opened(t, apitest.NewSingle(), func(c *Config) { c.Limits.MinLeaseTTL = 5 }))
 	ctx := apitest.TimeoutContext(t)
 	chosen, err := c.Grant(ctx, 60)
 	if err != nil || chosen.ID == 0 || chosen.TTL != 60 {

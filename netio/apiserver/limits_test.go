@@ -20,7 +20,7 @@ import (
 )
 
 // listens serves the script on a connection of that kind.
-func listens(t testing.TB, w way, c RPCConfig, s *script) (*ourServer, dialer) {
+func listens(t testing.TB, w way, c connConfig, s *script) (*ourServer, dialer) {
 	server := newServer(t, c)
 	server.RegisterService(&scriptService, s)
 	if s.plain != nil {
@@ -36,7 +36,7 @@ func TestWindow_AnAnswerComesAsTheClientTakesIt(t *testing.T) {
 	for _, w := range ways {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			_, d := listens(t, w, RPCConfig{}, &script{ask: repeat, plain: func(w http.ResponseWriter, r *http.Request) {
+			_, d := listens(t, w, connConfig{}, &script{ask: repeat, plain: func(w http.ResponseWriter, r *http.Request) {
 				io.WriteString(w, "hello")
 			}})
 			for first := range uint32(2) {
@@ -80,7 +80,7 @@ func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 	const window = 1 << 16
 	release, begun := make(chan struct{}), make(chan *serverStream, 1)
 	heard := make(chan int, 1)
-	_, d := listens(t, ways[0], RPCConfig{HTTP2: ours.Config{StreamWindow: window}}, &script{talk: func(s grpc.ServerStream) error {
+	_, d := listens(t, ways[0], connConfig{HTTP2: ours.Config{StreamWindow: window}}, &script{talk: func(s grpc.ServerStream) error {
 		begun <- s.(*serverStream)
 		<-release
 		n := 0
@@ -118,7 +118,7 @@ func TestSlowHandlers_CostLittleMemory(t *testing.T) {
 
 // Whatever nobody has read of a request must not take room from later ones.
 func TestUnreadRequests_GiveTheirWindowBack(t *testing.T) {
-	_, d := listens(t, ways[0], RPCConfig{HTTP2: ours.Config{StreamWindow: 1 << 16, ConnWindow: 1 << 17}}, &script{
+	_, d := listens(t, ways[0], connConfig{HTTP2: ours.Config{StreamWindow: 1 << 16, ConnWindow: 1 << 17}}, &script{
 		plain: func(w http.ResponseWriter, r *http.Request) { r.Body.Read(make([]byte, 1)) },
 		talk: func(s grpc.ServerStream) error {
 			s.RecvMsg(&text{})
@@ -152,7 +152,7 @@ func TestUnreadRequests_GiveTheirWindowBack(t *testing.T) {
 
 func TestMaxStreams_ASlotIsFreeOnceItsCallIsCancelled(t *testing.T) {
 	working, release := make(chan context.Context, 10), make(chan struct{})
-	_, d := listens(t, ways[0], RPCConfig{HTTP2: ours.Config{MaxStreams: 2}}, &script{ask: func(ctx context.Context, question string) (any, error) {
+	_, d := listens(t, ways[0], connConfig{HTTP2: ours.Config{MaxStreams: 2}}, &script{ask: func(ctx context.Context, question string) (any, error) {
 		if question == "wait" {
 			working <- ctx
 			<-ctx.Done()
@@ -187,7 +187,7 @@ func TestPings_FindClientsThatAreGone(t *testing.T) {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
 			gone := make(chan error, 100)
-			server, d := listens(t, w, RPCConfig{HTTP2: ours.Config{PingAfter: 100 * time.Millisecond, PingTimeout: 2 * time.Second}}, &script{
+			server, d := listens(t, w, connConfig{HTTP2: ours.Config{PingAfter: 100 * time.Millisecond, PingTimeout: 2 * time.Second}}, &script{
 				ask: repeat,
 				talk: func(s grpc.ServerStream) error {
 					for s.SendMsg(&text{Value: large}) == nil {
@@ -235,7 +235,7 @@ func TestPings_TooManyEndTheConnectionAsWithTheLibrary(t *testing.T) {
 	for i, m := range makers {
 		s := m.make(t)
 		if i == 1 {
-			s = newServer(t, RPCConfig{HTTP2: ours.Config{MinPingInterval: 5 * time.Minute}}) // the library's default
+			s = newServer(t, connConfig{HTTP2: ours.Config{MinPingInterval: 5 * time.Minute}}) // the library's default
 		}
 		p := serving(t, s, ways[0]).byHand(t)
 		for range 5 {
@@ -250,7 +250,7 @@ func TestPings_TooManyEndTheConnectionAsWithTheLibrary(t *testing.T) {
 
 // With TLS, etcd has no rule for pings.
 func TestPings_WithTLSMayComeAtAnyTime(t *testing.T) {
-	_, d := listens(t, ways[1], RPCConfig{HTTP2: ours.Config{MinPingInterval: 5 * time.Minute}}, &script{ask: repeat})
+	_, d := listens(t, ways[1], connConfig{HTTP2: ours.Config{MinPingInterval: 5 * time.Minute}}, &script{ask: repeat})
 	p := d.byHand(t)
 	for range 10 {
 		p.WritePing(false, [8]byte{})

@@ -16,7 +16,7 @@ import (
 
 // lines are ways without a network below. The test's goroutine runs their calls.
 type lines struct {
-	srv     *Services
+	srv     *Server
 	header  metadata.MD
 	due     chan frontend.Task
 	answers int // that were sent on all of them
@@ -24,7 +24,7 @@ type lines struct {
 	asks    []call.Wait
 }
 
-func newLines(srv *Services) *lines {
+func newLines(srv *Server) *lines {
 	return &lines{srv: srv, header: metadata.MD{}, due: make(chan frontend.Task, 1000)}
 }
 
@@ -59,7 +59,7 @@ type line struct {
 	status  *status.Status
 }
 
-var linePeer = Peer{Host: "a line"}
+var linePeer = peerInfo{Host: "a line"}
 
 func (l *line) Own(w frontend.Waker)         { l.owner = w }
 func (l *line) Copies() int64                { return 0 }
@@ -103,7 +103,7 @@ func said(t testing.TB, m proto.Message) []byte {
 }
 
 // linesTo returns lines to a server that is closed when the test ends.
-func linesTo(t testing.TB, b ServicesBackend, change func(*ServicesConfig)) *lines {
+func linesTo(t testing.TB, b Backend, change func(*Config)) *lines {
 	srv, _ := openedServer(t, b, change)
 	t.Cleanup(func() { _ = closed(srv, context.Background()) })
 	return newLines(srv)

@@ -29,12 +29,12 @@ const longKeys, longFrom = 100, 256 << 10
 
 // openedLong returns a server with keys that take long to read, while somebody else has all
 // permits. leave gives these back.
-func openedLong(t *testing.T) (d *Services, address string, leave func()) {
+func openedLong(t *testing.T) (d *Server, address string, leave func()) {
 	t.Helper()
 	return openedLongOn(t, apitest.NewSingle())
 }
 
-func openedLongOn(t *testing.T, b *apitest.Single) (d *Services, address string, leave func()) {
+func openedLongOn(t *testing.T, b *apitest.Single) (d *Server, address string, leave func()) {
 	t.Helper()
 	for i := range longKeys {
 		b.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: fmt.Appendf(nil, "k%03d", i), Value: make([]byte, 2*longFrom/longKeys)}})
@@ -45,9 +45,9 @@ func openedLongOn(t *testing.T, b *apitest.Single) (d *Services, address string,
 }
 
 // takePermits waits until somebody else has all permits. leave gives them back.
-func takePermits(t *testing.T, d *Services) (leave func()) { return takePermitsFor(t, d, call.Long) }
+func takePermits(t *testing.T, d *Server) (leave func()) { return takePermitsFor(t, d, call.Long) }
 
-func takePermitsFor(t *testing.T, d *Services, effort call.Effort) (leave func()) {
+func takePermitsFor(t *testing.T, d *Server, effort call.Effort) (leave func()) {
 	t.Helper()
 	held, left := make(chan struct{}), make(chan struct{})
 	endless := call.Range
@@ -74,7 +74,7 @@ func takePermitsFor(t *testing.T, d *Services, effort call.Effort) (leave func()
 }
 
 // queued is how many calls of the test's clients wait for their turn.
-func queued(d *Services) int {
+func queued(d *Server) int {
 	for _, q := range d.frontend.Waiting() {
 		if q.Client == here {
 			return q.Requests
@@ -296,7 +296,7 @@ func TestLong_WatchesDoNotWaitForLists(t *testing.T) {
 }
 
 // takeWatchPermits is takePermits for the permits of watches. It must precede all other watches.
-func takeWatchPermits(t *testing.T, d *Services) (leave func()) {
+func takeWatchPermits(t *testing.T, d *Server) (leave func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(apitest.TimeoutContext(t))
 	var held atomic.Int64
@@ -307,7 +307,7 @@ func takeWatchPermits(t *testing.T, d *Services) (leave func()) {
 		}
 	}
 	for range permits {
-		stream, err := pb.NewWatchClient(d.InProcess()).Watch(ctx)
+		stream, err := pb.NewWatchClient(&d.inProcess).Watch(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -356,7 +356,7 @@ func TestLong_WatchesThatCatchUpWaitForTheirTurn(t *testing.T) {
 
 // openedWithHistory returns a server on which a watch of the key "old" from revision 1 takes
 // several steps to catch up.
-func openedWithHistory(t *testing.T) (b *apitest.Single, d *Services, address string) {
+func openedWithHistory(t *testing.T) (b *apitest.Single, d *Server, address string) {
 	t.Helper()
 	b = apitest.NewSingle()
 	for range 8 {
@@ -368,7 +368,7 @@ func openedWithHistory(t *testing.T) (b *apitest.Single, d *Services, address st
 }
 
 // holdsNoPermit checks a stream of watches whose client reads no more, before and after its end.
-func holdsNoPermit(t *testing.T, d *Services, end func()) {
+func holdsNoPermit(t *testing.T, d *Server, end func()) {
 	t.Helper()
 	ctx, now := apitest.TimeoutContext(t), &d.frontend.Watches
 	apitest.Until(t, ctx, "events wait", func() bool { return now.Pending.Load() > 0 })
@@ -383,7 +383,7 @@ func TestLong_AWatchOfTheGatewayHoldsNoPermitWhileItWaits(t *testing.T) {
 	_, d, _ := openedWithHistory(t)
 	ctx, cancel := context.WithCancel(apitest.TimeoutContext(t))
 	defer cancel()
-	stream, err := pb.NewWatchClient(d.InProcess()).Watch(ctx)
+	stream, err := pb.NewWatchClient(&d.inProcess).Watch(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

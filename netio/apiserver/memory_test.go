@@ -45,7 +45,7 @@ func TestSlowClients_CostLittleMemory(t *testing.T) {
 	const size, clients, each = 64 << 20, 20, 5
 	shared := huge{mem.SliceBuffer(make([]byte, size))}
 	hand := func(context.Context, string) (any, error) { return shared, nil }
-	_, d := listens(t, ways[0], RPCConfig{Codec: hugeCodec{encoding.GetCodecV2("proto")}}, &script{
+	_, d := listens(t, ways[0], connConfig{Codec: hugeCodec{encoding.GetCodecV2("proto")}}, &script{
 		ask:   hand,
 		talk:  func(s grpc.ServerStream) error { return s.SendMsg(shared) },
 		plain: func(w http.ResponseWriter, r *http.Request) { w.Write(shared.ReadOnlyData()) },
@@ -105,7 +105,7 @@ func TestSlowClients_CostLittleMemory(t *testing.T) {
 func TestBusyConnections_ShareLargeBuffers(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	const connections = 100
-	_, d := listens(t, ways[0], RPCConfig{}, &script{
+	_, d := listens(t, ways[0], connConfig{}, &script{
 		ask: func(context.Context, string) (any, error) { return &text{Value: large}, nil },
 	})
 	before := heap()
@@ -133,7 +133,7 @@ func TestIdleConnections_CostLittleMemory(t *testing.T) {
 	for _, w := range ways[:2] {
 		t.Run(w.name, func(t *testing.T) {
 			const connections = 1000
-			server, d := listens(t, w, RPCConfig{}, &script{ask: repeat})
+			server, d := listens(t, w, connConfig{}, &script{ask: repeat})
 			var before, after runtime.MemStats
 			measure := func(m *runtime.MemStats) {
 				runtime.GC()

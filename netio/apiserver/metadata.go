@@ -48,8 +48,8 @@ func metadataFields(md metadata.MD) (all []hpack.HeaderField) {
 	return all
 }
 
-// Validate returns grpc-go's error for metadata that cannot be sent.
-func Validate(md metadata.MD) error {
+// validateMetadata returns grpc-go's error for metadata that cannot be sent.
+func validateMetadata(md metadata.MD) error {
 	for name, values := range md {
 		switch {
 		case name == "":

@@ -72,30 +72,28 @@ func newMethodTable(extensive bool) *methodTable {
 	return m
 }
 
-// add registers the methods of services.
-func (m *methodTable) add(services map[string]grpc.ServiceInfo) {
-	for service, info := range services {
-		for _, methodInfo := range info.Methods {
-			kind := unaryKind
-			switch {
-			case methodInfo.IsClientStream && methodInfo.IsServerStream:
-				kind = bidiKind
-			case methodInfo.IsServerStream:
-				kind = serverStreamKind
-			case methodInfo.IsClientStream:
-				kind = "client_stream"
-			}
-			method := &methodMetrics{service: service, name: methodInfo.Name, kind: kind,
-				finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waitsForClients: methodInfo.Name == "Lock" || methodInfo.Name == "Campaign"}
-			if m.histogram != nil {
-				method.duration = m.histogram.WithLabelValues(method.name, method.service, method.kind).(prometheus.Histogram)
-			}
-			if kind, ok := requestKinds[method.name]; ok && strings.HasPrefix(service, "etcdserverpb.") {
-				method.succeeded, method.failed = m.requests.WithLabelValues(kind, "true"), m.requests.WithLabelValues(kind, "false")
-			}
-			m.all = append(m.all, method)
-			m.byName["/"+service+"/"+methodInfo.Name] = method
+// add registers the methods of a service.
+func (m *methodTable) add(service string, methods []grpc.MethodInfo) {
+	for _, methodInfo := range methods {
+		kind := unaryKind
+		switch {
+		case methodInfo.IsClientStream && methodInfo.IsServerStream:
+			kind = bidiKind
+		case methodInfo.IsServerStream:
+			kind = serverStreamKind
+		case methodInfo.IsClientStream:
+			kind = "client_stream"
 		}
+		method := &methodMetrics{service: service, name: methodInfo.Name, kind: kind,
+			finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waitsForClients: methodInfo.Name == "Lock" || methodInfo.Name == "Campaign"}
+		if m.histogram != nil {
+			method.duration = m.histogram.WithLabelValues(method.name, method.service, method.kind).(prometheus.Histogram)
+		}
+		if kind, ok := requestKinds[method.name]; ok && strings.HasPrefix(service, "etcdserverpb.") {
+			method.succeeded, method.failed = m.requests.WithLabelValues(kind, "true"), m.requests.WithLabelValues(kind, "false")
+		}
+		m.all = append(m.all, method)
+		m.byName["/"+service+"/"+methodInfo.Name] = method
 	}
 }
 
@@ -132,7 +130,7 @@ func (m *methodTable) Collect(c chan<- prometheus.Metric) {
 }
 
 // recordStart counts the start of a call.
-func (srv *Services) recordStart(m *methodMetrics, version string) {
+func (srv *Server) recordStart(m *methodMetrics, version string) {
 	m.started.Add(1)
 	if m.finite {
 		srv.inFlight.Add(1)
@@ -145,7 +143,7 @@ func (srv *Services) recordStart(m *methodMetrics, version string) {
 }
 
 // recordEnd counts the end of a call. A traced call becomes an exemplar in the histograms.
-func (srv *Services) recordEnd(m *methodMetrics, code codes.Code, took time.Duration, span *tracing.Request) {
+func (srv *Server) recordEnd(m *methodMetrics, code codes.Code, took time.Duration, span *tracing.Request) {
 	m.handled[min(int(code), codeCount-1)].Add(1)
 	if m.finite {
 		srv.inFlight.Add(-1)
@@ -197,7 +195,7 @@ func (t *trafficMetrics) init() {
 	t.hashKV = histogram("etcd_mvcc_hash_rev_duration_seconds", "The latency distribution of storage hash by revision operation.", .01, 15)
 }
 
-func (srv *Services) registerMetrics(r *prometheus.Registry) {
+func (srv *Server) registerMetrics(r *prometheus.Registry) {
 	r.MustRegister(srv.methods)
 	t, w := &srv.traffic, &srv.frontend.Watches
 	r.MustRegister(

@@ -25,11 +25,11 @@ import (
 
 // pipe is the frontend.ByteStream of an in-process call. It buffers one message in each direction.
 type pipe struct {
-	srv     *Services
+	srv     *Server
 	method  *methodMetrics
 	ctx     context.Context
 	header  metadata.MD
-	peer    Peer
+	peer    peerInfo
 	owner   frontend.Waker
 	cleanup func()
 	// delivery is the HTTP request that the call is for, or nil. memory is that of its body.
@@ -179,7 +179,7 @@ func (p *pipe) sendRequest(m any) error {
 	if err != nil {
 		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
-	if limit := MessageBytes(p.srv.config.Limits); len(b) > limit {
+	if limit := frontend.MessageBytes(p.srv.config.Limits); len(b) > limit {
 		const tooLarge = "grpc: received message larger than max (%d vs. %d)"
 		return p.put(request{err: status.Errorf(codes.ResourceExhausted, tooLarge, len(b), limit)})
 	}

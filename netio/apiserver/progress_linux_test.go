@@ -31,7 +31,7 @@ func TestProgress_GrowsWhileTheKernelsBufferDrains(t *testing.T) {
 					progress func() int64
 				}
 				opened := make(chan stream, 1)
-				_, d := listens(t, w, RPCConfig{}, &script{
+				_, d := listens(t, w, connConfig{}, &script{
 					talk: func(s grpc.ServerStream) error {
 						c := s.(*serverStream).call
 						opened <- stream{s.(*serverStream).conn, c.Request().Stream, func() int64 {

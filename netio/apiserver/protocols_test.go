@@ -28,6 +28,7 @@ import (
 	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/tracing"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine"
@@ -229,7 +230,7 @@ func TestProtocols_HaveTheSameRules(t *testing.T) {
 					address = ample
 				}
 
-				leave := takePermits(t, d.services)
+				leave := takePermits(t, d)
 				defer leave()
 				answer := make(chan string, 1)
 				go func() { answer <- told([]byte("k")) }()
@@ -272,34 +273,39 @@ func TestCalls_ReturnTheMemoryOfAnAnswerThatIsSent(t *testing.T) {
 	if _, err := kv.Range(apitest.TimeoutContext(t), allFrom([]byte("k"))); err != nil {
 		t.Error(err)
 	}
-	awaitUnused(t, d.services, serve.LargeReads)
+	awaitUnused(t, d, serve.LargeReads)
 }
 
 // A bug in answering a call costs that call. What it has held is given back.
 func TestCalls_ABugCostsOneOfThem(t *testing.T) {
-	b, registry := filled(), prometheus.NewRegistry()
-	var fixed atomic.Bool
+	b, bug, registry := filled(), new(buggy), prometheus.NewRegistry()
 	core, logged := observer.New(zap.ErrorLevel)
 	d, address := openedAPIServer(t, b, func(c *Config) {
-		c.Registry, c.Logger, c.poolBytes = registry, zap.New(core), tinyPool
-		c.MemoryFits = func(int64) bool { return fixed.Load() || buggy() }
+		c.Registry, c.Logger, c.Secrets, c.Recorder = registry, zap.New(core), bug, bug
 	})
 	defer d.Close(context.Background())
-	kv, ctx := pb.NewKVClient(apitest.Dial(t, address).ActiveConnection()), apitest.TimeoutContext(t)
-	bugs := runtime.GOMAXPROCS(0) + 1 // more than there are permits
-	for range bugs {
-		if _, err := kv.Range(ctx, allFrom([]byte("k"))); status.Code(err) != codes.Internal {
-			t.Errorf("error %v", err)
+	conn, ctx := bare(t, address), apitest.TimeoutContext(t)
+	callBoth := func() [2]error {
+		_, add := pb.NewAuthClient(conn).UserAdd(ctx, &pb.AuthUserAddRequest{Name: "a", Password: "b"})
+		_, report := inspectpb.NewInspectClient(conn).Report(ctx, new(inspectpb.ReportRequest))
+		return [2]error{add, report}
+	}
+	bugs := 0
+	for range runtime.GOMAXPROCS(0) + 1 { // more than there are permits
+		for _, err := range callBoth() {
+			if bugs++; status.Code(err) != codes.Internal {
+				t.Errorf("error %v", err)
+			}
 		}
 	}
 	lines := logged.All()
 	if n := measured(t, registry, "detcd_call_panics_total"); int(n) != bugs || len(lines) != bugs ||
-		!strings.Contains(fmt.Sprint(lines[0].ContextMap()["stack"]), "apiserver.buggy") {
+		!strings.Contains(fmt.Sprint(lines[0].ContextMap()["stack"]), "(*buggy).Hash") {
 		t.Errorf("%v bugs are counted, and the log has %v", n, lines)
 	}
-	fixed.Store(true)
-	if _, err := kv.Range(ctx, allFrom([]byte("k"))); err != nil {
-		t.Errorf("afterwards: %v", err)
+	bug.fixed.Store(true)
+	if errs := callBoth(); errs != [2]error{} {
+		t.Errorf("afterwards: %v", errs)
 	}
 	b.InTurn(func() {
 		if n, _ := b.Machine.PinnedViews(); n != 0 {
@@ -308,4 +314,25 @@ func TestCalls_ABugCostsOneOfThem(t *testing.T) {
 	})
 }
 
-func buggy() bool { panic(errors.New("a bug")) }
+// buggy has a bug in the work of UserAdd, which holds a permit, and of Report, which pins a view.
+type buggy struct {
+	apitest.Secrets
+	call.Recorder
+	fixed atomic.Bool
+}
+
+func (b *buggy) check() {
+	if !b.fixed.Load() {
+		panic(errors.New("a bug"))
+	}
+}
+
+func (b *buggy) Hash(password string, current []byte) ([]byte, error) {
+	b.check()
+	return b.Secrets.Hash(password, current)
+}
+
+func (b *buggy) Report() *inspectpb.ReportResponse {
+	b.check()
+	return new(inspectpb.ReportResponse)
+}

@@ -15,10 +15,10 @@ import (
 )
 
 // registerReflection serves the .proto files, so that tools such as grpcurl need none.
-func registerReflection(s *RPCServer) {
-	options := reflection.ServerOptions{Services: s, DescriptorResolver: protoResolver{}}
-	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(options))
-	reflectionalphapb.RegisterServerReflectionServer(s, reflection.NewServer(options))
+func (srv *Server) registerReflection() {
+	options := reflection.ServerOptions{Services: srv.conns, DescriptorResolver: protoResolver{}}
+	reflectionpb.RegisterServerReflectionServer(srv, reflection.NewServerV1(options))
+	reflectionalphapb.RegisterServerReflectionServer(srv, reflection.NewServer(options))
 }
 
 // protoResolver finds .proto files for clients. etcd's Go packages register theirs by short names,

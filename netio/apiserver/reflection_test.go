@@ -89,14 +89,14 @@ func TestReflection_EachServiceCanBeResolved(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		for _, m := range srv.Methods()[s.Name].Methods {
+		for _, m := range srv.conns.GetServiceInfo()[s.Name].Methods {
 			method := d.(protoreflect.ServiceDescriptor).Methods().ByName(protoreflect.Name(m.Name))
 			if method == nil || method.Input().IsPlaceholder() || method.Output().IsPlaceholder() {
 				t.Errorf("%s/%s: its messages are not known: %v", s.Name, m.Name, method)
 			}
 		}
 	}
-	if len(served) != len(srv.Methods()) || !slices.Contains(served, "etcdserverpb.KV") {
+	if len(served) != len(srv.conns.GetServiceInfo()) || !slices.Contains(served, "etcdserverpb.KV") {
 		t.Errorf("listed are %q", served)
 	}
 	if f := byName("kv.proto"); f.GetPackage() != "mvccpb" {

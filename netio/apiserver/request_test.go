@@ -28,8 +28,8 @@ import (
 // No client in this file retries.
 
 // withSmallPool is withLeastBudget with the usual stall timeout, and no memory beyond the pool.
-func withSmallPool(t *testing.T, b ServicesBackend) (*Services, string) {
-	srv, address := openedServer(t, b, func(c *ServicesConfig) {
+func withSmallPool(t *testing.T, b Backend) (*Server, string) {
+	srv, address := openedServer(t, b, func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 		c.MemoryFits = func(int64) bool { return false }
 	})
@@ -37,7 +37,7 @@ func withSmallPool(t *testing.T, b ServicesBackend) (*Services, string) {
 	return srv, address
 }
 
-func awaitUnused(t *testing.T, srv *Services, share serve.Share) {
+func awaitUnused(t *testing.T, srv *Server, share serve.Share) {
 	t.Helper()
 	apitest.Until(t, apitest.TimeoutContext(t), "the memory is released", func() bool {
 		used, _ := srv.budget.Usage(share)
@@ -228,7 +228,7 @@ func TestBudget_ObserversWaitForMemory(t *testing.T) {
 	b, ctx := apitest.NewSingle(), apitest.TimeoutContext(t)
 	value := strings.Repeat("v", 500_000)
 	b.Put("e/1", value)
-	srv, address := openedServer(t, b, func(c *ServicesConfig) {
+	srv, address := openedServer(t, b, func(c *Config) {
 		c.MemoryLimit = func() int64 { return 1 }
 	})
 	defer closed(srv, ctx)

@@ -136,7 +136,7 @@ func (m *loggedMember) call(r route, token string) {
 func TestRequestLog_NoRPCLeaksSecrets(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	all := routes(t)
-	for service, info := range newLoggedMember(t, "").apiServer.services.Methods() {
+	for service, info := range newLoggedMember(t, "").apiServer.conns.GetServiceInfo() {
 		for _, method := range info.Methods {
 			name := protoreflect.FullName(service + "." + method.Name)
 			d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)

@@ -22,7 +22,7 @@ import (
 func TestServices_AllOfStockEtcdAreThere(t *testing.T) {
 	d, address := openedAPIServer(t, apitest.NewSingle(), nil)
 	defer d.Close(apitest.TimeoutContext(t))
-	served := d.services.Methods()
+	served := d.conns.GetServiceInfo()
 	conn := apitest.Dial(t, address).ActiveConnection()
 	seen := 0
 	for _, file := range []protoreflect.FileDescriptor{

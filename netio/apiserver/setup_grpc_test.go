@@ -15,8 +15,8 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 )
 
-// opened is the services of b on the loopback interface, until the test ends.
-func opened(t testing.TB, b ServicesBackend, change func(*ServicesConfig)) (address string) {
+// opened serves the gRPC API of b on the loopback interface, until the test ends.
+func opened(t testing.TB, b Backend, change func(*Config)) (address string) {
 	t.Helper()
 	srv, address := openedServer(t, b, change)
 	t.Cleanup(func() {
@@ -27,8 +27,8 @@ func opened(t testing.TB, b ServicesBackend, change func(*ServicesConfig)) (addr
 	return address
 }
 
-func testConfig() ServicesConfig {
-	return ServicesConfig{
+func testConfig() Config {
+	return Config{
 		Member:   config.Member{MaxConcurrentStreams: 1<<32 - 1, KeepAliveMinTime: 5 * time.Second, Logger: zap.NewNop()},
 		Admitter: call.Admitter{Limits: call.DefaultLimits(), Secrets: apitest.Secrets{}},
 		Registry: prometheus.NewRegistry(),
@@ -36,30 +36,31 @@ func testConfig() ServicesConfig {
 }
 
 // openedServer is one that the test closes.
-func openedServer(t testing.TB, b ServicesBackend, change func(*ServicesConfig)) (*Services, string) {
+func openedServer(t testing.TB, b Backend, change func(*Config)) (*Server, string) {
 	t.Helper()
 	c := testConfig()
 	if change != nil {
 		change(&c)
 	}
-	srv := NewServices(c, b)
+	srv, err := New(c, b)
+	if err != nil {
+		t.Fatal(err)
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = srv.Serve(l, Scope{GRPC: true}) }()
+	go func() { _ = srv.conns.Serve(l, listenerScope{GRPC: true}) }()
 	srv.Ready()
 	return srv, l.Addr().String()
 }
 
-// closed closes services as an API server does. Clients that take nothing more are cut off after a
-// moment.
-func closed(srv *Services, ctx context.Context) error {
-	srv.EndStreams()
+// closed closes a server. Clients that take nothing more are cut off after a moment.
+func closed(srv *Server, ctx context.Context) error {
 	patient, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
-	if !srv.Close(patient) {
-		return patient.Err()
+	if err := srv.Close(patient); err != nil {
+		return err
 	}
 	if n := srv.host.panics.Load(); n > 0 {
 		return fmt.Errorf("a bug has ended %d calls", n)

@@ -27,7 +27,7 @@ func TestShutdown_LosesNoCall(t *testing.T) {
 				talk:  func(s grpc.ServerStream) error { return echo(&account{}, s) },
 				plain: func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) },
 			}
-			server, d := listens(t, w, RPCConfig{}, s)
+			server, d := listens(t, w, connConfig{}, s)
 			var now atomic.Pointer[dialer]
 			now.Store(&d)
 			moving := dialer{secure: d.secure, dial: func(ctx context.Context) (net.Conn, error) { return now.Load().dial(ctx) }}
@@ -109,7 +109,7 @@ func TestShutdown_LosesNoCall(t *testing.T) {
 			})
 			for range 4 {
 				more()
-				next, d := listens(t, w, RPCConfig{}, s)
+				next, d := listens(t, w, connConfig{}, s)
 				now.Store(&d)
 				ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 				if err := server.Shutdown(ctx); err != nil {
@@ -135,7 +135,7 @@ func TestClose_EndsHandlersThatWait(t *testing.T) {
 				<-ctx.Done()
 				return ctx.Err()
 			}
-			server, d := listens(t, w, RPCConfig{}, &script{
+			server, d := listens(t, w, connConfig{}, &script{
 				ask:   func(ctx context.Context, _ string) (any, error) { return nil, block(ctx) },
 				talk:  func(s grpc.ServerStream) error { return block(s.Context()) },
 				plain: func(w http.ResponseWriter, r *http.Request) { block(r.Context()) },

@@ -20,7 +20,7 @@ func TestBudget_AListDoesNotWaitForOthersToReadTheirPages(t *testing.T) {
 	for i := range keys {
 		b.Put(fmt.Sprint("k", i), strings.Repeat("v", 300))
 	}
-	d, address := openedServer(t, b, func(c *ServicesConfig) { c.MemoryLimit = func() int64 { return 1 } })
+	d, address := openedServer(t, b, func(c *Config) { c.MemoryLimit = func() int64 { return 1 } })
 	t.Cleanup(func() { closed(d, apitest.TimeoutContext(t)) })
 	page := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
 	encoded, _ := proto.Marshal(page)

@@ -33,10 +33,14 @@ func TestBudget_ManyResponsesOnASlowLinkAreNotEvicted(t *testing.T) {
 		b.Put("k", strings.Repeat("v", 30_000))
 		config := testConfig()
 		config.MemoryLimit = func() int64 { return 1 }
-		srv, l := NewServices(config, b), bufconn.Listen(16<<10)
+		srv, err := New(config, b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := bufconn.Listen(16 << 10)
 		defer closed(srv, context.Background())
 		defer l.Close()
-		go srv.Serve(l, Scope{GRPC: true})
+		go srv.conns.Serve(l, listenerScope{GRPC: true})
 		conn, err := grpc.NewClient("passthrough:///member", grpc.WithDisableRetry(),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {

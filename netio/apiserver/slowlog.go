@@ -61,11 +61,11 @@ func (l *slowLog) flush() {
 }
 
 // shouldWarnSlow reports whether to log a call as slow. It counts toward the rate limit.
-func (srv *Services) shouldWarnSlow(m *methodMetrics, took time.Duration) bool {
+func (srv *Server) shouldWarnSlow(m *methodMetrics, took time.Duration) bool {
 	return srv.config.WarnUnaryDuration > 0 && took > srv.config.WarnUnaryDuration && m.kind == unaryKind && !m.waitsForClients && srv.slow.allow(took)
 }
 
-func (srv *Services) warnSlow(from net.Addr, m *methodMetrics, start time.Time, took time.Duration, waits *waitLog, err error) {
+func (srv *Server) warnSlow(from net.Addr, m *methodMetrics, start time.Time, took time.Duration, waits *waitLog, err error) {
 	remote := "unknown"
 	if from != nil {
 		remote = from.String()

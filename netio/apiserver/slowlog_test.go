@@ -50,7 +50,7 @@ func TestSlowLog_SaysHowManyItLeftOut(t *testing.T) {
 
 func TestSlowRequests_AFloodOfThemMakesFewLines(t *testing.T) {
 	core, lines := observer.New(zap.WarnLevel)
-	d, address := openedServer(t, apitest.NewSingle(), func(c *ServicesConfig) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond })
+	d, address := openedServer(t, apitest.NewSingle(), func(c *Config) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond })
 	c := apitest.Dial(t, address)
 	for range 50 {
 		if _, err := c.Put(t.Context(), "a", "b"); err != nil {

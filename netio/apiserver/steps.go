@@ -69,7 +69,7 @@ type step struct {
 //	leader     until the leader has responded to a lease request
 //	work       reading keys, or hashing a password
 //	answer     the remainder
-func (srv *Services) steps(start, end time.Time, l *waitLog) (all []step) {
+func (srv *Server) steps(start, end time.Time, l *waitLog) (all []step) {
 	prevEnd := start
 	addStep := func(name string, t time.Time, entry uint64) {
 		if t.Before(prevEnd) {
@@ -108,7 +108,7 @@ func (srv *Services) steps(start, end time.Time, l *waitLog) (all []step) {
 	return all
 }
 
-func (srv *Services) entryTimes(entry uint64) EntryTimes {
+func (srv *Server) entryTimes(entry uint64) EntryTimes {
 	if entry == 0 || srv.config.EntryTimes == nil {
 		return EntryTimes{}
 	}
@@ -117,7 +117,7 @@ func (srv *Services) entryTimes(entry uint64) EntryTimes {
 
 // endTrace ends a request's span, with a child span for each step. The steps of a Raft entry become
 // one, as each member traces its own part.
-func (srv *Services) endTrace(r *tracing.Request, start, end time.Time, l *waitLog, err error) {
+func (srv *Server) endTrace(r *tracing.Request, start, end time.Time, l *waitLog, err error) {
 	steps := srv.steps(start, end, l)
 	for i := 0; i < len(steps); i++ {
 		s := steps[i]

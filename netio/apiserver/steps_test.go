@@ -15,7 +15,7 @@ import (
 func TestSteps_LeaveNothingOut(t *testing.T) {
 	at := func(n int) time.Time { return epoch.Add(time.Duration(n) * time.Millisecond) }
 	since := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
-	srv := &Services{config: ServicesConfig{EntryTimes: func(entry uint64) EntryTimes {
+	srv := &Server{config: Config{EntryTimes: func(entry uint64) EntryTimes {
 		switch entry {
 		case 7:
 			return EntryTimes{Written: at(10), Durable: at(30), Committed: at(60)}
@@ -57,7 +57,7 @@ func TestSteps_LeaveNothingOut(t *testing.T) {
 // A line about a slow request says where its time went.
 func TestSlowRequests_SayWhereTheTimeWent(t *testing.T) {
 	core, lines := observer.New(zap.WarnLevel)
-	d, address := openedServer(t, apitest.NewSingle(), func(c *ServicesConfig) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond })
+	d, address := openedServer(t, apitest.NewSingle(), func(c *Config) { c.Logger, c.WarnUnaryDuration = zap.New(core), time.Nanosecond })
 	c := apitest.Dial(t, address)
 	if _, err := c.Put(t.Context(), "a", "b"); err != nil {
 		t.Fatal(err)

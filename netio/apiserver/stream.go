@@ -82,7 +82,7 @@ func (s *serverStream) run() {
 	s.call.Flush()
 }
 
-func (s *serverStream) serve(m *method, config *RPCConfig) error {
+func (s *serverStream) serve(m *method, config *connConfig) error {
 	switch {
 	case m.unary != nil:
 		response, err := m.unary(m.service, s.ctx, s.RecvMsg, nil)
@@ -187,7 +187,7 @@ func (s *serverStream) SendHeader(md metadata.MD) error {
 }
 
 func (s *serverStream) addHeader(md metadata.MD, send bool) error {
-	if err := Validate(md); err != nil {
+	if err := validateMetadata(md); err != nil {
 		return err
 	}
 	if !s.call.AddHeader(metadataFields(md), send) {

@@ -19,12 +19,12 @@ type funcTask func()
 func (s funcTask) Run() { s() }
 
 // opened returns a stream and a call that wait for their answers, each on a connection of its own.
-func openedBoth(t *testing.T) (server *RPCServer, one, two *byHand, s, c *frontend.Stream) {
+func openedBoth(t *testing.T) (server *connServer, one, two *byHand, s, c *frontend.Stream) {
 	t.Helper()
 	streams, calls := make(chan *frontend.Stream, 1), make(chan *frontend.Stream, 1)
-	ours := newServer(t, RPCConfig{Lookup: lookupAsk,
-		Start: func(c []*frontend.Stream, _ *Peer) { calls <- c[0] }})
-	server = ours.RPCServer
+	ours := newServer(t, connConfig{Lookup: lookupAsk,
+		Start: func(c []*frontend.Stream, _ *peerInfo) { calls <- c[0] }})
+	server = ours.connServer
 	server.RegisterService(&scriptService, &script{talk: func(s grpc.ServerStream) error {
 		streams <- s.(*serverStream).call
 		return s.RecvMsg(&text{})
@@ -69,7 +69,7 @@ func (t slowTask) Run() {
 
 // The helper may be the event loop, and the connection may have thousands of streams.
 func TestTasks_AHelperLeavesLongWorkToTheWriters(t *testing.T) {
-	c := &conn{server: &RPCServer{startTime: time.Now()}, broken: true} // it has no writers
+	c := &conn{server: &connServer{startTime: time.Now()}, broken: true} // it has no writers
 	var ran atomic.Int64
 	for range 10 * tasksPerClockCheck {
 		c.tasks.add(slowTask{&ran}, lowPriority)

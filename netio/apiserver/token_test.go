@@ -58,7 +58,7 @@ func (s *slowTokens) Read(*statemachine.View, string) (logentry.Caller, error) {
 func TestTokens_AreNotReadInTurns(t *testing.T) {
 	w := &turning{Single: apitest.NewSingle()}
 	tokens := &slowTokens{t: t, of: w}
-	c := apitest.Dial(t, opened(t, w, func(c *ServicesConfig) { c.Tokens = tokens }))
+	c := apitest.Dial(t, opened(t, w, func(c *Config) { c.Tokens = tokens }))
 	ctx := metadata.AppendToOutgoingContext(apitest.TimeoutContext(t), rpctypes.TokenFieldNameGRPC, "a token")
 	lease := w.Grant(1)
 	before := tokens.reads.Load()
@@ -88,7 +88,7 @@ func TestTokens_OneThatHasEndedBeginsNoWatch(t *testing.T) {
 	for name, tokens := range kinds {
 		t.Run(name, func(t *testing.T) {
 			b := apitest.NewSingle()
-			address := opened(t, b, func(c *ServicesConfig) { c.Tokens = tokens })
+			address := opened(t, b, func(c *Config) { c.Tokens = tokens })
 			ctx := apitest.TimeoutContext(t)
 			ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, enable(t, b, tokens))
 			w := watched(t, ctx, address)

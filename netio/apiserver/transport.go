@@ -22,8 +22,8 @@ import (
 // instrumentedTransport adds metrics, traces and the slow request log to a frontend.CallTransport.
 type instrumentedTransport struct {
 	frontend.CallTransport
-	srv    *Services
-	peer   *Peer
+	srv    *Server
+	peer   *peerInfo
 	method *methodMetrics
 	start  time.Time
 	waits  waitLog
@@ -36,7 +36,7 @@ var _ serve.Meter = (*instrumentedTransport)(nil)
 
 // openCall creates the call of a stream. Without a token, the user is the client certificate's
 // common name. As in etcd, that does not authenticate a call of the gateway; it is only logged.
-func (srv *Services) openCall(b frontend.ByteStream, peer *Peer, m *methodMetrics) *serve.Call {
+func (srv *Server) openCall(b frontend.ByteStream, peer *peerInfo, m *methodMetrics) *serve.Call {
 	l := &instrumentedTransport{srv: srv, peer: peer, method: m, start: time.Now()}
 	caller := frontend.Caller(b, peer.Host)
 	caller.InProcess = listen.InProcess(peer.Addr)
@@ -75,8 +75,8 @@ type callBatch struct {
 
 var callBatches = sync.Pool{New: func() any { return new(callBatch) }}
 
-// startCalls implements apiserver.RPCConfig.Start.
-func (srv *Services) startCalls(streams []*frontend.Stream, peer *Peer) {
+// startCalls implements connConfig.Start.
+func (srv *Server) startCalls(streams []*frontend.Stream, peer *peerInfo) {
 	b := callBatches.Get().(*callBatch)
 	for _, s := range streams {
 		m := srv.methods.api[s.Method().Index]

@@ -37,7 +37,7 @@ var largeRequest = framed(strings.Repeat("v", 300<<10))
 func withBudget(t *testing.T, stallTimeout time.Duration) (*serve.Budget, dialer) {
 	b := serve.NewBudget(serve.BudgetConfig{Host: new(budgetHost), Bytes: 1 << 20,
 		StallTimeout: stallTimeout})
-	config := RPCConfig{Budget: b, HTTP2: frontend.Windows()}
+	config := connConfig{Budget: b, HTTP2: frontend.Windows()}
 	return b, startingWithin(t, ways[0], config, func(c *frontend.Stream) { answerWith(c, nil) })
 }
 
@@ -126,7 +126,7 @@ func TestUploads_ThatStallAreRefusedWhenOthersWait(t *testing.T) {
 
 // As in etcd, a unary call needs no half-close, and whatever follows its message is ignored.
 func TestUnary_BeginsWithItsFirstMessage(t *testing.T) {
-	_, d := listens(t, ways[0], RPCConfig{}, &script{ask: repeat})
+	_, d := listens(t, ways[0], connConfig{}, &script{ask: repeat})
 	p := d.byHand(t)
 	message := framed("in pieces")
 	for i, frames := range [][][]byte{

@@ -19,7 +19,7 @@ const (
 
 // prepareUsage keeps the size totals of the keys current until ctx ends, so that even the first
 // Usage call (du) is fast. It uses at most 1 % of a CPU.
-func (srv *Services) prepareUsage(ctx context.Context) {
+func (srv *Server) prepareUsage(ctx context.Context) {
 	timer := time.NewTimer(usageInterval)
 	defer timer.Stop()
 	for events := int64(0); ; {

@@ -21,7 +21,7 @@ const (
 
 // waitMetrics reports the waits of throttled clients by cause. It names no client: that may be a
 // user, and /metrics needs no login.
-type waitMetrics struct{ srv *Services }
+type waitMetrics struct{ srv *Server }
 
 var (
 	waitingDesc = prometheus.NewDesc("detcd_waiting_requests",
@@ -51,7 +51,7 @@ func (m waitMetrics) Collect(c chan<- prometheus.Metric) {
 }
 
 // waiting returns the clients that wait in the member, for a permit, or for memory.
-func (srv *Services) waiting() (all []noderequest.Waiting) {
+func (srv *Server) waiting() (all []noderequest.Waiting) {
 	all = append(all, srv.backend.Status().Waiting...)
 	all = appendQueues(all, srv.frontend.Waiting(), causePermit)
 	return appendQueues(all, srv.budget.Waiting(), causeMemory)

@@ -186,7 +186,7 @@ func TestWatch_ProgressWithoutALeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := apitest.NewSingle()
 			lose(b)
-			w := watched(t, apitest.TimeoutContext(t), opened(t, b, func(c *ServicesConfig) { c.ElectionTimeout = 10 * time.Millisecond }))
+			w := watched(t, apitest.TimeoutContext(t), opened(t, b, func(c *Config) { c.ElectionTimeout = 10 * time.Millisecond }))
 			w.create(&pb.WatchCreateRequest{Key: []byte("k")})
 			w.askProgress()
 			if r := w.next(); r.WatchId != watch.EveryWatch || r.Header.Revision != 1 {
@@ -198,7 +198,7 @@ func TestWatch_ProgressWithoutALeader(t *testing.T) {
 
 func TestWatch_TellsProgressFromTimeToTime(t *testing.T) {
 	b := apitest.NewSingle()
-	w := watched(t, apitest.TimeoutContext(t), opened(t, b, func(c *ServicesConfig) { c.WatchProgressInterval = time.Millisecond }))
+	w := watched(t, apitest.TimeoutContext(t), opened(t, b, func(c *Config) { c.WatchProgressInterval = time.Millisecond }))
 	w.create(&pb.WatchCreateRequest{Key: []byte("k"), ProgressNotify: true})
 	rev := b.Put("other", "v")
 	for range 2 {
@@ -313,7 +313,7 @@ func TestWatch_MemoryOfEventsIsUsedAgainWhenSent(t *testing.T) {
 func TestWatch_PacksRevisions(t *testing.T) {
 	for _, c := range []struct{ revisions, bytes, responses int }{{68, 60 << 10, 4}, {10, 700 << 10, 10}} {
 		b := apitest.NewSingle()
-		address := opened(t, b, func(c *ServicesConfig) { c.Limits.MaxRequestBytes = 1 << 20 })
+		address := opened(t, b, func(c *Config) { c.Limits.MaxRequestBytes = 1 << 20 })
 		for range c.revisions {
 			b.Put("k", strings.Repeat("v", c.bytes))
 		}
@@ -340,7 +340,7 @@ func TestWatch_PacksRevisions(t *testing.T) {
 
 func TestLeader_IsRequiredOfMembersWithout(t *testing.T) {
 	b := apitest.NewSingle()
-	address := opened(t, b, func(c *ServicesConfig) { c.ElectionTimeout = 20 * time.Millisecond })
+	address := opened(t, b, func(c *Config) { c.ElectionTimeout = 20 * time.Millisecond })
 	ctx := clientv3.WithRequireLeader(apitest.TimeoutContext(t))
 	demanding, patient := watched(t, ctx, address), watched(t, apitest.TimeoutContext(t), address)
 	for _, w := range []watcher{demanding, patient} {

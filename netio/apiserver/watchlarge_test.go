@@ -37,7 +37,7 @@ func TestWatch_ALargeRevision(t *testing.T) {
 		for _, test := range []struct{ tight, fragment bool }{{}, {tight: true}, {tight: true, fragment: true}} {
 			t.Run(fmt.Sprintf("%s %+v", apiServer, test), func(t *testing.T) {
 				s := newPackedStore(t)
-				srv, address := openedServer(t, s.Single, func(c *ServicesConfig) {
+				srv, address := openedServer(t, s.Single, func(c *Config) {
 					if test.tight {
 						c.MemoryLimit = func() int64 { return 1 }
 						if apiServer == "gzip" { // minPoolBytes would hold that
@@ -51,7 +51,7 @@ func TestWatch_ALargeRevision(t *testing.T) {
 				case "gzip":
 					options = append(options, grpc.UseCompressor("gzip"))
 				case "gateway":
-					client = pb.NewWatchClient(srv.InProcess())
+					client = pb.NewWatchClient(&srv.inProcess)
 				}
 				w := watchAll(t, client, test.fragment, options...)
 				s.Apply(deleteAll)
@@ -95,7 +95,7 @@ func TestWatch_ALargeRevision(t *testing.T) {
 // A client that does not read a large revision holds back no compaction.
 func TestWatch_ALargeRevisionIsNotPinnedForEver(t *testing.T) {
 	s := newPackedStore(t)
-	srv, address := openedServer(t, s.Single, func(c *ServicesConfig) { c.largePinned = time.Millisecond })
+	srv, address := openedServer(t, s.Single, func(c *Config) { c.largePinned = time.Millisecond })
 	t.Cleanup(func() { closed(srv, apitest.TimeoutContext(t)) })
 	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(1<<16))
 	if err != nil {

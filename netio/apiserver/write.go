@@ -323,8 +323,8 @@ func (q *connQueue) pop() *conn {
 }
 
 // Hold suspends the wakeup of writers for the tasks of Call.Schedule, until Release.
-func (s *RPCServer) Hold() { s.writers.suspend() }
+func (s *connServer) Hold() { s.writers.suspend() }
 
 // Release ends Hold. The caller runs tasks itself while idle returns true, and the writers do the
 // rest. It does not block on clients.
-func (s *RPCServer) Release(idle func() bool) { s.writers.resume(idle) }
+func (s *connServer) Release(idle func() bool) { s.writers.resume(idle) }

@@ -350,10 +350,8 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 		FilesMissing: s.files.writeError, Recorder: s.recorder, Admit: s.admit,
 	}
 	s.apiServer, err = apiserver.New(apiserver.Config{
-		ServicesConfig: apiserver.ServicesConfig{
-			Member: *c, Admitter: latch, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
-			MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
-		},
+		Member: *c, Admitter: latch, EntryTimes: s.metrics.EntryTimes, Tracer: s.tracer, Registry: s.metrics.Registry,
+		MemoryLimit: func() int64 { return s.memory.Limit().Bytes }, MemoryFits: s.memory.Fits,
 		HealthTimeout: requestTimeout(c), Starting: s.progress.describe,
 		Stuck: s.watchdog.Err, Vars: s.debugVars,
 	}, s.driver)

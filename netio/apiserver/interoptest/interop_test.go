@@ -1,5 +1,5 @@
 // Package interoptest has the interoperability cases of the gRPC project, as its own client makes
-// them, against an apiserver.RPCServer with its own test service. What needs a cloud's credentials,
+// them, against an apiserver.Server with its own test service. What needs a cloud's credentials,
 // a load balancer or load reports is not there. It is a module of its own for the modules that it
 // needs; a test of apiserver runs it.
 package interoptest
@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/gzip"
 	_ "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/interop"
@@ -24,6 +23,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/detcd/detcd/netio/apiserver"
+	"github.com/detcd/detcd/netio/apiserver/apitest"
 	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
@@ -69,22 +69,23 @@ func TestInterop(t *testing.T) {
 
 // serve serves the test service until the test ends.
 func serve(t *testing.T, secure *tls.Config) string {
-	s := NewRPCServer(RPCConfig{MaxMessage: 4 << 20, Codec: encoding.GetCodecV2("proto")})
+	var c apiserver.Config
+	c.Limits.MaxRequestBytes = 4 << 20
+	s, err := apiserver.New(c, apitest.NewSingle())
+	if err != nil {
+		t.Fatal(err)
+	}
 	testpb.RegisterTestServiceServer(s, interop.NewTestServer())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		l.Close()
-		s.Close()
-	})
-	go s.Serve(&shaking{l, secure}, Scope{GRPC: true})
+	t.Cleanup(func() { s.Close(t.Context()) }) // the context has ended
+	s.Serve(&shaking{l, secure}, nil, true, apiserver.GRPC)
 	return l.Addr().String()
 }
 
-// shaking makes the handshakes of a listener's connections, which an apiserver.RPCServer leaves to
-// others.
+// shaking makes the handshakes of a listener's connections.
 type shaking struct {
 	net.Listener
 	secure *tls.Config

@@ -88,7 +88,7 @@ func (m *Metrics) ObserveRoundTrip(peer port.MemberID, took time.Duration) {
 // TurnEnded is called at the end of each of the member's turns.
 func (m *Metrics) TurnEnded() { m.apply.turnEnded() }
 
-// EntryTimes implements apiserver.ServicesConfig.EntryTimes.
+// EntryTimes implements apiserver.Config.EntryTimes.
 func (m *Metrics) EntryTimes(index uint64) apiserver.EntryTimes { return m.timeline.times(index) }
 
 // Damaged returns the number of corrupt files detected since startup.

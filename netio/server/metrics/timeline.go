@@ -54,7 +54,7 @@ func (t *timeline) recordCommit(index uint64, now time.Time) {
 	}
 }
 
-// times implements apiserver.ServicesConfig.EntryTimes.
+// times implements apiserver.Config.EntryTimes.
 func (t *timeline) times(index uint64) apiserver.EntryTimes {
 	t.mu.Lock()
 	defer t.mu.Unlock()

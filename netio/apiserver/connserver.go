@@ -18,8 +18,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// RPCConfig configures a Server.
-type RPCConfig struct {
+// connConfig configures a connServer.
+type connConfig struct {
 	// HTTP2 has the limits of a connection.
 	HTTP2 http2.Config
 	// MaxMessage limits a request message in bytes, before and after decompression.
@@ -34,16 +34,17 @@ type RPCConfig struct {
 	// Lookup, if not nil, returns the API method of a path, or nil. Start starts the calls of such
 	// methods from one read, and must not block.
 	Lookup func(path string) *frontend.Method
-	Start  func([]*frontend.Stream, *Peer)
+	Start  func([]*frontend.Stream, *peerInfo)
 	// Accepts, if not nil, decides whether a new connection to a gRPC listener is served.
 	Accepts func(host string) bool
-	// ConnContext, if not nil, modifies the context of Scope.Plain requests, as in http.Server.
+	// ConnContext, if not nil, modifies the context of listenerScope.Plain requests, as in http.Server.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
 
-// RPCServer serves connections.
-type RPCServer struct {
-	config    RPCConfig
+// connServer owns the HTTP/2 connections, and the goroutines that read and write them. It knows no
+// member, so tests can compare it with grpc-go's server.
+type connServer struct {
+	config    connConfig
 	services  map[string]*grpc.ServiceInfo
 	methods   map[string]*method
 	startTime time.Time
@@ -66,16 +67,16 @@ type method struct {
 	info    *grpc.StreamServerInfo
 }
 
-// NewRPCServer returns a server without services.
-func NewRPCServer(c RPCConfig) *RPCServer {
-	s := &RPCServer{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
+// newConnServer returns a server without services.
+func newConnServer(c connConfig) *connServer {
+	s := &connServer{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
 		conns: map[*conn]struct{}{}, startTime: time.Now()}
 	s.writers.init()
 	return s
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (s *RPCServer) RegisterService(d *grpc.ServiceDesc, service any) {
+func (s *connServer) RegisterService(d *grpc.ServiceDesc, service any) {
 	info := &grpc.ServiceInfo{Metadata: d.Metadata}
 	s.services[d.ServiceName] = info
 	add := func(m *method, name string, clientStreams, serverStreams bool) {
@@ -97,7 +98,7 @@ func (s *RPCServer) RegisterService(d *grpc.ServiceDesc, service any) {
 }
 
 // GetServiceInfo returns the registered services, like grpc.Server's method.
-func (s *RPCServer) GetServiceInfo() map[string]grpc.ServiceInfo {
+func (s *connServer) GetServiceInfo() map[string]grpc.ServiceInfo {
 	all := make(map[string]grpc.ServiceInfo, len(s.services))
 	for name, info := range s.services {
 		all[name] = *info
@@ -106,7 +107,7 @@ func (s *RPCServer) GetServiceInfo() map[string]grpc.ServiceInfo {
 }
 
 // find is frontend.Config.Find.
-func (s *RPCServer) find(path string) (*frontend.Method, string) {
+func (s *connServer) find(path string) (*frontend.Method, string) {
 	if s.config.Lookup != nil {
 		if m := s.config.Lookup(path); m != nil {
 			return m, ""
@@ -118,10 +119,10 @@ func (s *RPCServer) find(path string) (*frontend.Method, string) {
 	return nil, frontend.Unknown(path, func(service string) bool { return s.services[service] != nil })
 }
 
-func (s *RPCServer) now() port.Instant { return port.Instant(time.Since(s.startTime)) }
+func (s *connServer) now() port.Instant { return port.Instant(time.Since(s.startTime)) }
 
-// Scope selects the requests that a listener serves.
-type Scope struct {
+// listenerScope selects the requests that a listener serves.
+type listenerScope struct {
 	// GRPC enables the registered services.
 	GRPC bool
 	// Plain serves non-gRPC requests, or all requests if GRPC is false. If it is nil, they are
@@ -130,7 +131,7 @@ type Scope struct {
 }
 
 // Serve serves the HTTP/2 connections of l until Accept fails, and returns that error.
-func (s *RPCServer) Serve(l net.Listener, scope Scope) error {
+func (s *connServer) Serve(l net.Listener, scope listenerScope) error {
 	for {
 		c, err := l.Accept()
 		if err != nil {
@@ -141,7 +142,7 @@ func (s *RPCServer) Serve(l net.Listener, scope Scope) error {
 }
 
 // add starts serving a connection.
-func (s *RPCServer) add(socket net.Conn, scope Scope) {
+func (s *connServer) add(socket net.Conn, scope listenerScope) {
 	c := newConn(s, socket, scope)
 	if scope.GRPC && s.config.Accepts != nil && !s.config.Accepts(c.peer.Host) {
 		c.cancel()
@@ -158,7 +159,7 @@ func (s *RPCServer) add(socket net.Conn, scope Scope) {
 	s.running.Go(c.readLoop)
 }
 
-func (s *RPCServer) remove(c *conn) {
+func (s *connServer) remove(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
@@ -166,7 +167,7 @@ func (s *RPCServer) remove(c *conn) {
 
 // SendGoAway starts a graceful shutdown. It sends GOAWAY on all connections, which end once their
 // requests are complete. New connections are closed at once.
-func (s *RPCServer) SendGoAway() {
+func (s *connServer) SendGoAway() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closing = true
@@ -176,7 +177,7 @@ func (s *RPCServer) SendGoAway() {
 }
 
 // Shutdown calls SendGoAway, and waits until all connections have ended or ctx is done.
-func (s *RPCServer) Shutdown(ctx context.Context) error {
+func (s *connServer) Shutdown(ctx context.Context) error {
 	s.SendGoAway()
 	done := make(chan struct{})
 	go func() {
@@ -192,12 +193,12 @@ func (s *RPCServer) Shutdown(ctx context.Context) error {
 }
 
 // Receiving reports whether a call may still start, after SendGoAway.
-func (s *RPCServer) Receiving() bool {
+func (s *connServer) Receiving() bool {
 	return len(s.selectConns(func(c *conn) bool { return c.front.Receiving() || c.starting })) > 0
 }
 
 // CloseIdle closes the connections that have no request and no output.
-func (s *RPCServer) CloseIdle() {
+func (s *connServer) CloseIdle() {
 	idle := func(c *conn) bool { return c.front.Open() == 0 && c.front.Pending() == 0 && !c.writing }
 	for _, c := range s.selectConns(idle) {
 		go c.socket.Close() // with TLS, this writes
@@ -205,7 +206,7 @@ func (s *RPCServer) CloseIdle() {
 }
 
 // selectConns returns the live connections that match. It calls match under their lock.
-func (s *RPCServer) selectConns(match func(*conn) bool) []*conn {
+func (s *connServer) selectConns(match func(*conn) bool) []*conn {
 	s.mu.Lock()
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
@@ -217,7 +218,7 @@ func (s *RPCServer) selectConns(match func(*conn) bool) []*conn {
 }
 
 // Close closes all connections, and waits for their calls to end.
-func (s *RPCServer) Close() {
+func (s *connServer) Close() {
 	s.mu.Lock()
 	s.closing = true
 	for c := range s.conns {

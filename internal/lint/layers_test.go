@@ -41,7 +41,7 @@ var layers = map[string]string{
 		report/story check/verdict check/idle fault/effect
 		cluster
 		check
-		fault/damage
+		fault/damage client/apihost
 		client
 		client/exchange
 		actor

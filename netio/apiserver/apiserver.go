@@ -11,7 +11,6 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"sync"
@@ -46,8 +45,8 @@ type Backend interface {
 
 // Config configures a Server. Registry defaults to a new registry, and Logger to a no-op logger.
 type Config struct {
-	// Member is the member's configuration. A zero ElectionTimeout or WatchProgressInterval selects
-	// etcd's default.
+	// Member is the member's configuration. A zero HeartbeatInterval, ElectionTimeout or
+	// WatchProgressInterval selects etcd's default.
 	config.Member
 	// Admitter admits and routes all calls. It logs to Member.Logger.
 	call.Admitter
@@ -72,7 +71,7 @@ type Config struct {
 	// Vars, if not nil, returns JSON values by name, which /debug/vars adds to those of expvar.
 	Vars func(context.Context) map[string]string
 
-	// largePinned is defaultLargePinned if 0. Only tests set it.
+	// largePinned is frontend.ServerConfig.LargePinned. Only tests set it.
 	largePinned time.Duration
 	// stallTimeout is serve.BudgetConfig.StallTimeout. Only tests set it.
 	stallTimeout time.Duration
@@ -98,7 +97,6 @@ const (
 // Server is the client API server of one member.
 type Server struct {
 	config   Config
-	admitter *call.Admitter
 	backend  Backend
 	log      *zap.Logger
 	slow     slowLog
@@ -150,13 +148,11 @@ func New(c Config, b Backend) (*Server, error) {
 	if c.HealthTimeout == 0 {
 		c.HealthTimeout = 7 * time.Second
 	}
-	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
 	log := logging.NewPort(c.Logger)
 	srv := &Server{config: c, backend: b, log: c.Logger, requests: requestlog.New(&c.Member),
 		methods: newMethodTable(c.ExtensiveMetrics), rejections: tls.NewRejections(log, "client"),
 		splitters: map[*listen.Splitter]Traffic{}}
-	srv.admitter = &srv.config.Admitter
-	srv.admitter.Log = log
+	srv.config.Admitter.Log = log
 	srv.slow.log = c.Logger
 	srv.host.log = c.Logger
 	srv.budget = serve.NewBudget(serve.BudgetConfig{

@@ -69,7 +69,7 @@ func TestAdmitter_EveryRouteOfTheGatewayPassesIt(t *testing.T) {
 	// awaited is the method that the route under way must lead to. Others may enter meanwhile: the call before may still go on, and locks and elections make calls of their own.
 	var awaited atomic.Value
 	awaited.Store("")
-	d.admitter.OnCall = func(_ call.Caller, method string) { awaited.CompareAndSwap(method, "") }
+	d.frontend.Admitter.OnCall = func(_ call.Caller, method string) { awaited.CompareAndSwap(method, "") }
 	all := routes(t)
 	for _, r := range all {
 		full := "/" + string(r.method.Parent().FullName()) + "/" + string(r.method.Name())

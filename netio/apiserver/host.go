@@ -1,7 +1,6 @@
 package apiserver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -15,31 +14,19 @@ import (
 	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/watch"
-)
-
-const (
-	defaultElectionTimeout  = time.Second
-	defaultProgressInterval = 10 * time.Minute
-	minProgressInterval     = 100 * time.Millisecond
-	// defaultLargePinned is how long a large revision is protected from compaction while it is sent
-	// (serve.Config.LargePinned).
-	defaultLargePinned = time.Minute
 )
 
 // newFrontend returns the server of API calls. Each kind of long-running work gets half of the
 // CPUs.
 func (srv *Server) newFrontend() *frontend.Server {
 	c := &srv.config
-	progress := max(cmp.Or(c.WatchProgressInterval, defaultProgressInterval), minProgressInterval)
-	return frontend.NewServer(serve.Config{
-		Admitter: srv.admitter, Member: srv.backend, Host: &srv.host, Permits: max(1, runtime.GOMAXPROCS(0)/2),
-		Budget:          srv.budget,
-		ElectionTimeout: c.ElectionTimeout, LargePinned: cmp.Or(c.largePinned, defaultLargePinned),
-		Watch: watch.Options{FragmentBytes: frontend.MessageBytes(c.Limits), Encodings: new(watch.Encodings)},
-		// Jitter spreads the notifications of streams that started together.
-		ProgressInterval: func() time.Duration { return progress + rand.N(progress/10) },
-	}, func() serve.Pool { return new(sync.Pool) })
+	return frontend.NewServer(frontend.ServerConfig{
+		Admitter: c.Admitter, Member: srv.backend, Host: &srv.host, Budget: srv.budget,
+		HeartbeatInterval: c.HeartbeatInterval, ElectionTimeout: c.ElectionTimeout,
+		Permits: max(1, runtime.GOMAXPROCS(0)/2), LargePinned: c.largePinned,
+		ProgressInterval: c.WatchProgressInterval, Jitter: rand.N[time.Duration],
+		NewPool: func() serve.Pool { return new(sync.Pool) },
+	})
 }
 
 // host implements serve.Host with goroutines and the system clock.
@@ -74,7 +61,7 @@ func (h *host) Panicked(value any) {
 
 // tickLoop ticks the frontend and resizes the memory budget, until ctx ends.
 func (srv *Server) tickLoop(ctx context.Context) {
-	for election, resize := time.Tick(srv.config.ElectionTimeout), time.Tick(resizeInterval); ; {
+	for election, resize := time.Tick(srv.frontend.ElectionTimeout), time.Tick(resizeInterval); ; {
 		select {
 		case <-ctx.Done():
 			return

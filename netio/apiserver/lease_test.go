@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,7 +17,7 @@ import (
 )
 
 func TestLease_WithEtcdsClient(t *testing.T) {
-	c := apitest.Dial(t, opened(t, apitest.NewSingle(), func(c *Config) { c.Limits.MinLeaseTTL = 5 }))
+	c := apitest.Dial(t, opened(t, apitest.NewSingle(), func(c *Config) { c.ElectionTimeout = 3 * time.Second }))
 	ctx := apitest.TimeoutContext(t)
 	chosen, err := c.Grant(ctx, 60)
 	if err != nil || chosen.ID == 0 || chosen.TTL != 60 {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/apiserver/apitest"
+	"github.com/detcd/detcd/node/api/frontend"
 )
 
 var deleteAll = &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}}
@@ -104,7 +105,7 @@ func TestWatch_ALargeRevisionIsNotPinnedForEver(t *testing.T) {
 	defer conn.Close()
 	w := watchAll(t, pb.NewWatchClient(conn), false)
 	s.Apply(deleteAll)
-	ctx, cancel := context.WithTimeout(t.Context(), defaultLargePinned*3/4)
+	ctx, cancel := context.WithTimeout(t.Context(), frontend.DefaultLargePinned*3/4)
 	defer cancel()
 	apitest.Until(t, ctx, "events wait", func() bool { return srv.frontend.Watches.Pending.Load() > 0 })
 	s.Apply(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: s.Put("x", "")}})

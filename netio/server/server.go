@@ -321,7 +321,6 @@ func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (er
 	limits := call.DefaultLimits()
 	limits.MaxTxnOps = int(c.MaxTxnOps)
 	limits.MaxRequestBytes = int(c.MaxRequestBytes)
-	limits.MinLeaseTTL = call.MinLeaseTTL(c.HeartbeatInterval, electionTicks(c))
 	limits.MaxLearners = c.MaxLearners
 	limits.StrictReconfig = c.StrictReconfig
 	limits.QuotaBytes = quotaBytes(c)

@@ -42,7 +42,7 @@ func (rt *callRuntime) initBudget() {
 	}
 	rt.budget.small = small
 	rt.budget.Budget = serve.NewBudget(serve.BudgetConfig{
-		Host: rt, SmallBytes: small, StallTimeout: stallTimeout,
+		Host: rt.Host, SmallBytes: small, StallTimeout: stallTimeout,
 		Fits: func(int64) bool { return !rt.clients.MemoryShort },
 	})
 	rt.checkBudget()

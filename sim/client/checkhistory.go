@@ -20,6 +20,7 @@ import (
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/space"
 	"github.com/detcd/detcd/linearizability/watches"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/check/verdict"
@@ -131,7 +132,9 @@ const leaseSlack = 6 * check.TenureGap
 
 func (cl *Clients) leaseBounds() leases.Bounds {
 	c, config := cl.Checks, &cl.Setup.Node
-	return leases.Bounds{Drift: setup.MaxDrift, LeaderAppliedAt: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, TimerStarts: c.Begun, MinTTL: cl.Admitter.Limits.MinLeaseTTL, CheckpointInterval: int64(config.LeaseCheckpointInterval),
+	return leases.Bounds{Drift: setup.MaxDrift, LeaderAppliedAt: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, TimerStarts: c.Begun,
+		MinTTL:             call.MinLeaseTTL(cl.Setup.Node.TickInterval, cl.Setup.Node.ElectionTicks),
+		CheckpointInterval: int64(config.LeaseCheckpointInterval),
 		PromotionExtension: int64(config.TickInterval) * int64(config.ElectionTicks), Slack: leaseSlack, Now: cl.Now()}
 }
 

@@ -121,8 +121,6 @@ func New(checks *check.Checks) *Clients {
 		learnerRNG: c.World.Stream("strays"), secrets: fakeSecrets{c.World.Stream("keys for tokens")},
 		conflictAborts: map[string]int{}, Passwords: map[string]string{}, firstLogin: map[model.Caller]int64{},
 		tokenLastUse: map[string]*int64{}}
-	cl.Admitter.Limits.MinLeaseTTL = call.MinLeaseTTL(c.Setup.Node.TickInterval,
-		c.Setup.Node.ElectionTicks)
 	cl.transport = newHTTP2Transport(cl)
 	cl.traces = newTraces(cl)
 	cl.status = &statusChecker{run: cl, leaderByTerm: map[uint64]uint64{}}

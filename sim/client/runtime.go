@@ -7,21 +7,20 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/sim/client/apihost"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// callRuntime is the host of production's serve.Runtime in one process of a member. It replaces
-// goroutines with events.
+// callRuntime schedules and checks the calls of one process of a member.
 type callRuntime struct {
-	*node.Member
+	*apihost.Host
 	clients *Clients
 	api     *frontend.Server
 	conns   []*frontend.Conn
@@ -37,8 +36,6 @@ type callRuntime struct {
 	// after this turn.
 	runnable, immediate []*Link
 	running             *Link
-	// memberCalled is set if a call has used the member since its last turn ended.
-	memberCalled bool
 	// computeTime is the calls' simulated CPU time. It advances only this runtime's clock.
 	computeTime time.Duration
 	// lastQueuedAt is when the last function passed to runInTurn runs.
@@ -51,37 +48,31 @@ type callRuntime struct {
 	wasUnhealthy bool
 }
 
-var (
-	_ serve.Host   = (*callRuntime)(nil)
-	_ serve.Member = (*callRuntime)(nil)
-)
-
 // largePinned is serve.Config.LargePinned. It is shorter than some clients' stalls.
 const largePinned = 2 * time.Second
 
 func newCallRuntime(cl *Clients, process *cluster.Process) *callRuntime {
 	s := process.Replica
-	rt := &callRuntime{clients: cl, Member: process.Member, process: process, links: make(map[*serve.Call]*Link),
+	rt := &callRuntime{clients: cl, process: process, links: make(map[*serve.Call]*Link),
 		rng: s.Cluster.World.Stream(fmt.Sprintf("carrier %s %d", s.Name, s.Starts))}
+	rt.Host = apihost.New(process, func(c *serve.Call) { rt.schedule(rt.links[c], true) })
+	rt.Clock = func() port.Instant { return s.Host.Clock().Now().Add(rt.computeTime) }
+	rt.InTurn, rt.BeforeTick = rt.runInTurn, rt.recordHealth
 	rt.initBudget()
-	rt.api = frontend.NewServer(serve.Config{
-		Budget:   rt.budget.Budget,
-		Admitter: cl.newAdmitter(), Member: rt, Host: rt, Permits: 1 + s.Cluster.Setup.Rough.MorePermits,
-		ElectionTimeout: s.Cluster.Setup.ElectionTimeout(), LargePinned: largePinned,
-		ProgressInterval: func() time.Duration { return rt.running.watches.progressInterval() },
-		WatchHandled:     func(w *watch.Stream, cl *pb.WatchRequest) { rt.running.watches.onHandled(w, cl) },
-		WatchStepped: func(w *watch.Stream, out []watch.Response, more bool) {
-			rt.running.watches.onStepped(w, out, more)
-		},
-	}, func() serve.Pool { return new(stackPool) })
-	rt.After(s.Cluster.Setup.ElectionTimeout(), rt.tick)
+	rt.api = rt.StartServer(frontend.ServerConfig{
+		Admitter: *cl.newAdmitter(), Member: rt, Budget: rt.budget.Budget, LargePinned: largePinned,
+		Permits: 1 + s.Cluster.Setup.Rough.MorePermits,
+		NewPool: func() serve.Pool { return new(stackPool) },
+	})
+	// Each watch stream has its own interval and checks.
+	rt.api.ProgressInterval = func() time.Duration { return rt.running.watches.progressInterval() }
+	rt.api.WatchHandled = func(w *watch.Stream, r *pb.WatchRequest) {
+		rt.running.watches.onHandled(w, r)
+	}
+	rt.api.WatchStepped = func(w *watch.Stream, out []watch.Response, more bool) {
+		rt.running.watches.onStepped(w, out, more)
+	}
 	return rt
-}
-
-func (rt *callRuntime) tick() {
-	rt.After(rt.api.ElectionTimeout, rt.tick)
-	rt.recordHealth()
-	rt.api.Tick()
 }
 
 func (rt *callRuntime) recordHealth() {
@@ -98,7 +89,7 @@ func (rt *callRuntime) perturbsCalls() bool {
 
 // Ask implements serve.Member.
 func (rt *callRuntime) Ask(waits []call.Wait) {
-	rt.memberCalled = true
+	rt.MemberCalled = true
 	l := rt.running
 	for _, w := range waits {
 		answered := rt.trackWait(l, w.Need)
@@ -113,12 +104,6 @@ func (rt *callRuntime) Ask(waits []call.Wait) {
 	}
 }
 
-// Turn implements serve.Member.
-func (rt *callRuntime) Turn(fn func(call.Replica)) bool {
-	rt.runInTurn(func() { fn(rt.Member) })
-	return true
-}
-
 // Attach implements watch.Port.
 func (rt *callRuntime) Attach(i *watch.WatchedRange, from int64) {
 	s := rt.running.watches
@@ -127,9 +112,6 @@ func (rt *callRuntime) Attach(i *watch.WatchedRange, from int64) {
 		s.onAttached(from)
 	})
 }
-
-// Detach implements watch.Port.
-func (rt *callRuntime) Detach(i *watch.WatchedRange) { rt.runInTurn(func() { rt.Watch().Detach(i) }) }
 
 // runInTurn schedules fn in an upcoming turn, in FIFO order.
 func (rt *callRuntime) runInTurn(fn func()) {
@@ -140,35 +122,6 @@ func (rt *callRuntime) runInTurn(fn func()) {
 	now := rt.process.Replica.Cluster.World.Now()
 	rt.lastQueuedAt = max(rt.lastQueuedAt, now+rt.schedulingDelay())
 	rt.process.Replica.Host.Do(rt.lastQueuedAt-now, world.Request, fn)
-}
-
-// Now implements serve.Host.
-func (rt *callRuntime) Now() port.Instant {
-	return rt.process.Replica.Host.Clock().Now().Add(rt.computeTime)
-}
-
-// After implements serve.Host.
-func (rt *callRuntime) After(d time.Duration, fn func()) (stop func()) {
-	rt.process.Replica.Host.Do(d, world.Request, func() { fn() })
-	return func() { fn = func() {} }
-}
-
-// Offload implements serve.Host.
-func (rt *callRuntime) Offload(c *serve.Call) { rt.schedule(rt.links[c], true) }
-
-// Yield implements serve.Host.
-func (rt *callRuntime) Yield() {}
-
-// Lock implements serve.Host. No lock is needed, as calls interleave only in Link's methods.
-func (rt *callRuntime) Lock() {}
-
-// Unlock implements serve.Host.
-func (rt *callRuntime) Unlock() {}
-
-// Panicked implements serve.Host. A panic fails one call in production, but the whole run here.
-func (rt *callRuntime) Panicked(value any) {
-	r := rt.process.Replica.Cluster
-	r.Fail(r.Panicked(value))
 }
 
 // schedulingDelay draws how long a goroutine waits to run.
@@ -203,13 +156,13 @@ func (rt *callRuntime) schedule(l *Link, offloaded bool) {
 // runImmediate runs the immediate calls after a turn. It reports whether they began another turn.
 func (rt *callRuntime) runImmediate() bool {
 	rt.checkPendingWaits()
-	rt.memberCalled = false
+	rt.MemberCalled = false
 	for i := 0; i < len(rt.immediate) && rt.alive(); i++ {
 		rt.runIfScheduled(rt.immediate[i])
 	}
 	clear(rt.immediate)
 	rt.immediate = rt.immediate[:0]
-	return rt.memberCalled
+	return rt.MemberCalled
 }
 
 func (rt *callRuntime) runIfScheduled(l *Link) {

@@ -151,7 +151,6 @@ func newSetup(config Config) setup.Setup {
 	s.MaxDiskLatency = 2000 * us
 	s.Node = core.Config{TickInterval: heartbeatInterval, ElectionTicks: electionTicks,
 		RequestTimeout: requestTimeout, SegmentBytes: 256 << 10}
-	s.Limits.MinLeaseTTL = call.MinLeaseTTL(heartbeatInterval, electionTicks)
 	return s
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/list"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/detcd/detcd/node/api/http2"
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/watch"
 )
 
 const (
@@ -21,6 +23,17 @@ const (
 	// in etcd.
 	maxNoLeaderTicks = 3
 )
+
+// etcd's defaults, and its minimum.
+const (
+	defaultHeartbeatInterval = 100 * time.Millisecond
+	defaultElectionTimeout   = time.Second
+	defaultProgressInterval  = 10 * time.Minute
+	minProgressInterval      = 100 * time.Millisecond
+)
+
+// DefaultLargePinned is the default of ServerConfig.LargePinned.
+const DefaultLargePinned = time.Minute
 
 // MessageBytes bounds a client's message.
 func MessageBytes(l call.Limits) int { return l.MaxRequestBytes + requestOverhead }
@@ -48,13 +61,49 @@ type Server struct {
 	reconnects [2]map[string]int
 }
 
-// NewServer returns a server that is not serving yet. If newPool is not nil, calls reuse memory.
-func NewServer(c serve.Config, newPool func() serve.Pool) *Server {
-	s := &Server{Runtime: serve.New(c), Codec: newCodec()}
+// ServerConfig configures a Server. Zero durations select the defaults.
+type ServerConfig struct {
+	// Admitter is copied, and its Limits.MinLeaseTTL derived from the two durations below.
+	Admitter                           call.Admitter
+	HeartbeatInterval, ElectionTimeout time.Duration
+	Member                             serve.Member
+	Host                               serve.Host
+	// Permits, Budget and LargePinned are those of serve.Config.
+	Permits     int
+	Budget      *serve.Budget
+	LargePinned time.Duration
+	// ProgressInterval is the time between a watch stream's progress notifications.
+	ProgressInterval time.Duration
+	// Jitter, if not nil, returns a random duration below its argument. It spreads the notifications
+	// of streams that started together.
+	Jitter func(time.Duration) time.Duration
+	// NewPool, if not nil, lets calls reuse memory.
+	NewPool func() serve.Pool
+}
+
+// NewServer assembles the API server of a member, in production and in every simulation. It is not
+// serving yet: see SetServing and Tick.
+func NewServer(c ServerConfig) *Server {
+	heartbeat := cmp.Or(c.HeartbeatInterval, defaultHeartbeatInterval)
+	election := cmp.Or(c.ElectionTimeout, defaultElectionTimeout)
+	progress := max(cmp.Or(c.ProgressInterval, defaultProgressInterval), minProgressInterval)
+	limits := &c.Admitter.Limits
+	limits.MinLeaseTTL = call.MinLeaseTTL(heartbeat, int(election/heartbeat))
+	s := &Server{Codec: newCodec(), Runtime: serve.New(serve.Config{
+		Admitter: &c.Admitter, Member: c.Member, Host: c.Host, Permits: c.Permits, Budget: c.Budget,
+		ElectionTimeout: election, LargePinned: cmp.Or(c.LargePinned, DefaultLargePinned),
+		Watch: watch.Options{FragmentBytes: MessageBytes(*limits), Encodings: new(watch.Encodings)},
+		ProgressInterval: func() time.Duration {
+			if c.Jitter == nil {
+				return progress
+			}
+			return progress + c.Jitter(progress/10)
+		},
+	})}
 	for _, m := range Methods {
 		s.handlers = append(s.handlers, *m.handler)
-		if newPool != nil {
-			s.handlers[m.Index].JobPool = newPool()
+		if c.NewPool != nil {
+			s.handlers[m.Index].JobPool = c.NewPool()
 		}
 	}
 	return s

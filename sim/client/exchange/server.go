@@ -14,8 +14,8 @@ import (
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/health"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/client"
+	"github.com/detcd/detcd/sim/client/apihost"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
@@ -27,9 +27,10 @@ const ampleBytes, headroom = 64 << 20, 32 << 10
 // clientAddress is the address of every connection.
 const clientAddress = "192.0.2.1"
 
-// server is a client API server with one connection. It is the serve.Host, serve.Member and
+// server is a client API server with one connection. It is the serve.Member and
 // frontend.Transport of that server. Its clock is its own, so an exchange can skip ahead.
 type server struct {
+	*apihost.Host
 	run     *client.Clients
 	replica *cluster.Replica
 	process *cluster.Process
@@ -55,6 +56,8 @@ type server struct {
 
 func newServer(run *client.Clients, p *cluster.Process, rng *prng.Source) *server {
 	s := &server{run: run, replica: p.Replica, process: p, rng: rng, now: port.Instant(time.Hour)}
+	s.Host = apihost.New(p, func(c *serve.Call) { s.tasks = append(s.tasks, c.Run) })
+	s.Clock, s.Timer, s.InTurn = s.readClock, s.startTimer, s.inOrder
 	admitter := *client.API(p).Admitter
 	admitter.Limits.MaxTxnOps = 128
 	admitter.Limits.MaxRequestBytes = 1 << 20
@@ -64,13 +67,10 @@ func newServer(run *client.Clients, p *cluster.Process, rng *prng.Source) *serve
 	if run.Setup.Users {
 		admitter.Tokens = s.tokens.draw(rng)
 	}
-	s.api = frontend.NewServer(serve.Config{
-		Admitter: &admitter, Member: s, Host: s, Permits: 1, ElectionTimeout: time.Second,
-		Budget: serve.NewBudget(serve.BudgetConfig{Host: s, SmallBytes: 512, StallTimeout: time.Hour}),
-		Watch:  watch.Options{Encodings: new(watch.Encodings)},
-
-		ProgressInterval: func() time.Duration { return time.Hour },
-	}, nil)
+	s.api = frontend.NewServer(frontend.ServerConfig{
+		Admitter: admitter, Member: s, Host: s.Host, Permits: 1, ProgressInterval: time.Hour,
+		Budget: serve.NewBudget(serve.BudgetConfig{Host: s.Host, SmallBytes: 512, StallTimeout: time.Hour}),
+	})
 	s.api.SetServing(true)
 	s.restore()
 	return s
@@ -219,7 +219,6 @@ func (r replica) Status() node.Status { return r.server.Status() }
 
 // The rest of serve.Member.
 
-func (s *server) AcquireView() *statemachine.View          { return s.process.Member.AcquireView() }
 func (s *server) TryLinearize() (*statemachine.View, bool) { return nil, false }
 
 func (s *server) Turn(fn func(call.Replica)) bool {
@@ -227,33 +226,20 @@ func (s *server) Turn(fn func(call.Replica)) bool {
 	return true
 }
 
-func (s *server) Attach(i *watch.WatchedRange, from int64) {
-	s.inOrder(func() { s.process.Member.Watch().Attach(i, from) })
-}
-
-func (s *server) Detach(i *watch.WatchedRange) {
-	s.inOrder(func() { s.process.Member.Watch().Detach(i) })
-}
-
-// The methods of serve.Host and frontend.Transport.
-
-func (s *server) Now() port.Instant {
+// readClock is the host's clock.
+func (s *server) readClock() port.Instant {
 	s.now = s.now.Add(s.workTime)
 	return s.now
 }
 
-// After drops a timer that is not due at once, as no exchange waits for one.
-func (s *server) After(d time.Duration, fn func()) (stop func()) {
+// startTimer drops a timer that is not due at once, as no exchange waits for one.
+func (s *server) startTimer(d time.Duration, fn func()) {
 	if d == 0 {
-		s.tasks = append(s.tasks, func() { fn() })
+		s.tasks = append(s.tasks, fn)
 	}
-	return func() { fn = func() {} }
 }
 
-func (s *server) Offload(c *serve.Call)            { s.tasks = append(s.tasks, c.Run) }
+// The rest of frontend.Transport.
+
 func (s *server) Schedule(t frontend.Task, _ bool) { s.tasks = append(s.tasks, t.Run) }
-func (s *server) Panicked(value any)               { s.run.Fail(s.run.Panicked(value)) }
-func (s *server) Yield()                           {}
-func (s *server) Lock()                            {}
-func (s *server) Unlock()                          {}
 func (s *server) Flush()                           {}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -117,12 +116,6 @@ func (o options) validateDetcdFlags() error {
 		case s.kind == kindList && slices.ContainsFunc(strings.Split(v, ","), blank):
 			return fmt.Errorf("--%s has an empty item: fill it in, or remove it", s.name)
 		}
-	}
-	if v := o.getString("request-log"); oneOf(v, "", "denials", "writes", "all") != nil {
-		return fmt.Errorf("--request-log is %q: use denials, writes, all or off", v)
-	}
-	if o.getBool("ui") && !o.getBool("enable-grpc-gateway") {
-		return errors.New("--ui needs --enable-grpc-gateway: enable that, or remove --ui")
 	}
 	return nil
 }

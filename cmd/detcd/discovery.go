@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/server"
 )
 
 // usesDiscovery reports whether the initial members come from discovery, rather than defaulting to
@@ -44,20 +45,12 @@ func (o options) discoveryConfig() config.Discovery {
 	}
 }
 
-// validateDiscovery allows only one way to find the initial members.
+// validateDiscovery refuses an --initial-cluster that discovery would replace.
 func (o options) validateDiscovery() error {
-	methods := 0
-	hasEndpoints := len(o.getList("discovery-endpoints")) > 0
-	for _, isSet := range []bool{o.getString("initial-cluster") != "", o.getString("discovery-srv") != "", hasEndpoints} {
-		if isSet {
-			methods++
-		}
-	}
+	discovers := o.getString("discovery-srv") != "" || len(o.getList("discovery-endpoints")) > 0
 	switch {
-	case methods > 1:
-		return errors.New(`multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "discovery-endpoints" or "discovery-srv"`)
-	case (o.getString("discovery-token") != "") != hasEndpoints:
-		return errors.New("both --discovery-token and --discovery-endpoints must be set")
+	case discovers && o.getString("initial-cluster") != "":
+		return server.ErrBootstrapConflict
 	case o.getString("discovery-fallback") == "proxy":
 		return errors.New(`v2 proxy is deprecated, and --discovery-fallback can't be configured as "proxy"`)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/config"
@@ -12,10 +11,7 @@ import (
 // validateFollow rejects invalid --follow flags, lest an ordinary cluster be mistaken for a shadow.
 // It runs before the arguments are logged, as a rejected value may contain a password.
 func (o options) validateFollow(cfg *config.Member) error {
-	switch {
-	case strings.Contains(cfg.FollowUser, ":"):
-		return errors.New("--follow-user must not contain a password: use --follow-password-file")
-	case cfg.FollowCompare == 0:
+	if cfg.FollowCompare == 0 {
 		return errors.New("--follow-compare-interval is 0, but hash comparison cannot be " +
 			"disabled: set a duration such as 10m")
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/url"
 	"strconv"
@@ -12,14 +13,7 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/server"
-	"github.com/detcd/detcd/netio/server/secrets"
 )
-
-// maxElectionMs is etcd's limit on --election-timeout.
-const maxElectionMs = 50000
-
-// maxNameBytes limits a member's name, which all members store in each snapshot.
-const maxNameBytes = 4096
 
 // serverConfig validates the flags as etcd does, and converts them to a config.Member. It also
 // derives the defaults that depend on other flags. notes are lines for the log.
@@ -43,8 +37,8 @@ func (o options) serverConfig() (cfg config.Member, notes []string, err error) {
 	cfg.JoinExisting = o.getString("initial-cluster-state") == "existing"
 	cfg.AuthTokenTTL = time.Duration(o.getInt("auth-token-ttl")) * time.Second
 	cfg.History = o.compactionPolicy()
-	cfg.HeartbeatInterval = time.Duration(o.getUint("heartbeat-interval")) * time.Millisecond
-	cfg.ElectionTimeout = time.Duration(o.getUint("election-timeout")) * time.Millisecond
+	cfg.HeartbeatInterval = o.getMilliseconds("heartbeat-interval")
+	cfg.ElectionTimeout = o.getMilliseconds("election-timeout")
 	cfg.KeepAlarms = !o.getBool("alarm-auto-disarm")
 	cfg.Profiles = o.getBool("enable-pprof")
 	cfg.ExtensiveMetrics = o.getString("metrics") == "extensive"
@@ -104,7 +98,14 @@ func (o options) serverConfig() (cfg config.Member, notes []string, err error) {
 	if cfg.InitialCluster == "" && !o.usesDiscovery() {
 		cfg.InitialCluster = initialCluster(cfg.Name, cfg.AdvertisePeerURLs, o["initial-advertise-peer-urls"].source != fromDefault)
 	}
-	return cfg, notes, nil
+	return cfg, notes, server.Validate(&cfg)
+}
+
+// getMilliseconds returns a number of milliseconds. One that overflows becomes the longest
+// duration, lest it wrap around to a valid one.
+func (o options) getMilliseconds(name string) time.Duration {
+	const longest = uint64(math.MaxInt64 / time.Millisecond)
+	return time.Duration(min(o.getUint(name), longest)) * time.Millisecond
 }
 
 // initialCluster returns the --initial-cluster of this member alone. Changed peer URLs require an
@@ -121,41 +122,11 @@ func initialCluster(name string, advertised []url.URL, peerURLsSet bool) string 
 	return strings.Join(members, ",")
 }
 
-// validate checks the flags against each other, with etcd's error messages.
+// validate checks what only the flags show, with etcd's error messages. server.Validate checks the
+// resulting settings.
 func (o options) validate() error {
-	for _, name := range []string{"listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"} {
-		for _, u := range o.getURLs(name) {
-			if err := checkBind(u); err != nil {
-				return err
-			}
-		}
-	}
-	for _, u := range o.getURLs("initial-advertise-peer-urls") {
-		if u.Hostname() == "" && !isUnix(u) {
-			return fmt.Errorf(`--initial-advertise-peer-urls %q must be "host:port" (unexpected empty host (%s))`, o.getString("initial-advertise-peer-urls"), u.String())
-		}
-	}
-	for _, u := range o.getURLs("advertise-client-urls") {
-		if u.Hostname() == "" && !isUnix(u) {
-			return fmt.Errorf(`--advertise-client-urls %q must be in the format "host:port", "unix:/path/to/socket" or "unixs:/path/to/socket" (unexpected empty host (%s))`, o.getString("advertise-client-urls"), u.String())
-		}
-	}
 	if err := o.validateDiscovery(); err != nil {
 		return err
-	}
-	heartbeat, election := o.getUint("heartbeat-interval"), o.getUint("election-timeout")
-	switch {
-	case len(o.getString("name")) > maxNameBytes:
-		return fmt.Errorf("--name is %d bytes long; the maximum is %d",
-			len(o.getString("name")), maxNameBytes)
-	case heartbeat == 0:
-		return fmt.Errorf("--heartbeat-interval must be >0 (set to %dms)", heartbeat)
-	case election == 0:
-		return fmt.Errorf("--election-timeout must be >0 (set to %dms)", election)
-	case election > maxElectionMs:
-		return fmt.Errorf("--election-timeout[%vms] is too long, and should be set less than %vms", election, maxElectionMs)
-	case 5*heartbeat > election:
-		return fmt.Errorf("--election-timeout[%vms] should be at least as 5 times as --heartbeat-interval[%vms]", election, heartbeat)
 	}
 	listenSource := o["listen-client-urls"].source
 	if (listenSource == fromCommandLine || listenSource == fromEnvironment) && o["advertise-client-urls"].source == fromDefault {
@@ -170,15 +141,6 @@ func (o options) validate() error {
 	}
 	if _, err := o.compactionRetention(); err != nil {
 		return err
-	}
-	if rate := o.getInt("distributed-tracing-sampling-rate"); o.getBool("enable-distributed-tracing") && (rate < 0 || rate > 1000000) {
-		return fmt.Errorf("--distributed-tracing-sampling-rate=%d must be between 0 and 1000000", rate)
-	}
-	if _, err := secrets.NewTokens(o.getString("auth-token"), 0, 0); err != nil {
-		return err
-	}
-	if n := o.getInt("max-learners"); n < 0 {
-		return fmt.Errorf("--max-learners must not be negative (set to %d)", n)
 	}
 	if o.getDuration("compact-hash-check-time") <= 0 {
 		return fmt.Errorf("--compact-hash-check-time must be >0 (set to %v)", o.getDuration("compact-hash-check-time"))
@@ -229,14 +191,6 @@ func (o options) compactionPolicy() (policy config.History) {
 }
 
 func isUnix(u url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs" }
-
-// checkBind rejects host names, which may resolve to several addresses, or to no local one.
-func checkBind(u url.URL) error {
-	if isUnix(u) || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()) != nil {
-		return nil
-	}
-	return fmt.Errorf("expected IP in URL for binding (%s)", u.String())
-}
 
 // setDefaultAdvertiseHost puts this machine's address into default advertised URLs if the member
 // listens on all addresses. Other machines could not reach it at localhost.

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 
 	"github.com/detcd/detcd/netio/config"
@@ -56,14 +53,7 @@ func (o options) commonTLS(prefix string) (config.TLS, error) {
 	if err != nil {
 		return t, err
 	}
-	if t.MaxVersion != 0 && t.MinVersion > t.MaxVersion {
-		return t, fmt.Errorf("min version (%s) is greater than max version (%s)", minVersion, maxVersion)
-	}
-	suites := o.getList("cipher-suites")
-	if minVersion == string(tlsutil.TLSVersion13) && len(suites) > 0 {
-		return t, errors.New("cipher suites cannot be configured when only TLS1.3 is enabled")
-	}
-	if len(suites) > 0 {
+	if suites := o.getList("cipher-suites"); len(suites) > 0 {
 		t.CipherSuites, err = tlsutil.GetCipherSuites(suites)
 	}
 	return t, err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -31,6 +32,9 @@ func CheckFollow(c *config.Member) error {
 func openSource(c *config.Member, log *zap.Logger, runInTurn func(func())) (*shadowsource.Source, error) {
 	credentials := c.FollowCACert + c.FollowCert + c.FollowKey + c.FollowUser + c.FollowPasswordFile
 	switch {
+	case strings.Contains(c.FollowUser, ":"):
+		return nil, errors.New("--follow-user must not contain a password: use " +
+			"--follow-password-file")
 	case len(c.Follow) == 0 && credentials != "":
 		return nil, errors.New("source certificates and credentials need --follow: without it " +
 			"this cluster is not a shadow")

@@ -108,6 +108,9 @@ func Start(c config.Member) (*Server, error) {
 
 // StartWithin is like Start, but gives up if ctx is done before the member runs.
 func StartWithin(ctx context.Context, c config.Member, options Options) (*Server, error) {
+	if err := Validate(&c); err != nil {
+		return nil, err
+	}
 	s, err := startOnce(ctx, c, options, nil)
 	if needsRepair(&c, err) {
 		return startOnce(ctx, c, options, err)

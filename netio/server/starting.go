@@ -2,13 +2,11 @@ package server
 
 import (
 	"bytes"
-	"cmp"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/apiserver"
-	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
@@ -21,8 +19,7 @@ const diagnosticsElectionTimeouts = 3
 // awaitJoined waits until the member has joined its cluster, and returns false if the server closes
 // first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
 func (s *Server) awaitJoined() bool {
-	timeout := cmp.Or(s.config.ElectionTimeout, config.Default().ElectionTimeout)
-	ticker := time.NewTicker(diagnosticsElectionTimeouts * timeout)
+	ticker := time.NewTicker(diagnosticsElectionTimeouts * s.config.ElectionTimeout)
 	defer ticker.Stop()
 	for {
 		select {

@@ -245,15 +245,6 @@ func TestStarting_DropsClientsThatGiveUp(t *testing.T) {
 	}
 }
 
-func TestStarting_DefaultsZeroElectionTimeout(t *testing.T) {
-	c := loopback(t)
-	c.ElectionTimeout = 0
-	put, err := dial(t, start(t, c)).Put(bounded(t), "key", "value")
-	if err != nil || put.Header.Revision != 2 {
-		t.Errorf("put: %v, %v", put, err)
-	}
-}
-
 // A diagnostic connection that was opened before the election must not get in either.
 func TestStarting_HoldsClientsUntilAuthIsEnabled(t *testing.T) {
 	suite.Long(t, suite.RealTime)

@@ -41,7 +41,7 @@ func Check(c *config.Member) error {
 	case "", "denials", "writes", "all":
 		return nil
 	}
-	return fmt.Errorf("RequestLog is %q: use denials, writes or all", c.RequestLog)
+	return fmt.Errorf("--request-log is %q: use denials, writes, all or off", c.RequestLog)
 }
 
 // Begin returns the record of a new call. user is the name in its certificate, if any. The log must

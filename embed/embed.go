@@ -166,8 +166,6 @@ func (m *Member) Endpoints() (endpoints []string) {
 
 // Failed delivers an error if the member fails, for example on a disk error. It then stops serving.
 // A client's watches retry, as for any member that is down.
-// After core.ErrReopen, which Start may return too, close the member and start it again with the
-// same settings. A start without ForceNewCluster would rearm that setting for the next run.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }
 
 // Close stops the member. All acknowledged writes are kept, unless Config.Dir was empty. It also

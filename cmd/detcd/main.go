@@ -30,7 +30,6 @@ import (
 	"github.com/detcd/detcd/netio/logging"
 	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/node/api/call"
-	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/shadow"
@@ -238,8 +237,7 @@ func isTerminal(w io.Writer) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// serveOnce runs one server, and returns an exit code, mustRejoin or mustReopen. A signal cancels
-// startCtx.
+// serveOnce runs one server, and returns an exit code or mustRejoin. A signal cancels startCtx.
 func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Member,
 	options server.Options, chartEnv *bitnami.Environment, logger *zap.Logger) int {
 	runCtx, stop := context.WithCancel(context.Background())
@@ -257,9 +255,6 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Me
 	if err != nil && startCtx.Err() != nil {
 		logger.Info("received signal before the member was started")
 		return exitOK
-	}
-	if errors.Is(err, core.ErrReopen) {
-		return mustReopen
 	}
 	removed := errors.Is(err, membership.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
 	if removed && chartEnv.CanRejoin(&cfg) {
@@ -288,12 +283,6 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Me
 	}()
 	select {
 	case err := <-s.Failed():
-		if errors.Is(err, core.ErrReopen) {
-			ctx, cancel := context.WithTimeout(startCtx, server.StopTimeout(&cfg))
-			defer cancel()
-			_ = s.Close(ctx) // the member has stopped already
-			return mustReopen
-		}
 		if errors.Is(err, membership.ErrRemoved) && chartEnv.CanRejoin(&cfg) {
 			return closeRemovedPod(s, signals, logger)
 		}

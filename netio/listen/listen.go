@@ -18,11 +18,20 @@ import (
 type Options struct {
 	// ReusePort and ReuseAddress set SO_REUSEPORT and SO_REUSEADDR.
 	ReusePort, ReuseAddress bool
+	// Pool, unless nil, keeps the socket, and may have it already.
+	Pool *Pool
 }
 
 // Open listens on a URL: TCP for http and https, and a Unix socket for unix and unixs. It replaces
 // a stale socket file, but not one that is in use.
 func Open(u url.URL, o Options) (net.Listener, error) {
+	if o.Pool != nil {
+		return o.Pool.open(u, o)
+	}
+	return openSocket(u, o)
+}
+
+func openSocket(u url.URL, o Options) (net.Listener, error) {
 	switch u.Scheme {
 	case "http", "https":
 		c := net.ListenConfig{}

@@ -38,7 +38,7 @@ func newestOf(t *testing.T, a *inspectpb.ActivityResponse, name string) float64 
 // as the oldest builds do, until its leader has heard of all members.
 func awaitNewestFormat(t *testing.T, s *Server) {
 	t.Helper()
-	for ctx := bounded(t); s.driver.Status().Format < format.Newest; {
+	for ctx := bounded(t); s.instance().driver.Status().Format < format.Newest; {
 		select {
 		case <-ctx.Done():
 			t.Fatal("the format version is not raised")
@@ -52,7 +52,7 @@ func TestActivity_OfThreeMembers(t *testing.T) {
 	servers := startThree(t)
 	writer, reader := servers[0], servers[1]
 	awaitNewestFormat(t, writer)
-	writer.recorder.RecordPoint()
+	writer.instance().recorder.RecordPoint()
 	own, client := inspect(t, writer)
 	for i := range 200 {
 		if _, err := client.Put(bounded(t), fmt.Sprintf("jobs/%d", i), "v"); err != nil {
@@ -122,7 +122,7 @@ func TestActivity_HasTheNumbersOfTheOthers(t *testing.T) {
 				its := &inspectpb.ActivityResponse{UnixMs: n.GetUnixMs(), Series: n.GetSeries()}
 				memory[n.GetMember()] = newestOf(t, its, "memory_bytes")
 			}
-			lacks := func(s *Server) bool { return !(memory[uint64(s.self)] > 0) }
+			lacks := func(s *Server) bool { return !(memory[uint64(s.instance().self)] > 0) }
 			if len(memory) == len(want) && !slices.ContainsFunc(want, lacks) {
 				return
 			}
@@ -170,7 +170,7 @@ func TestReport_OfAMemberThatIsStuck(t *testing.T) {
 	}
 	release := make(chan struct{})
 	defer close(release)
-	s.driver.Turn(func(call.Replica) { <-release })
+	s.instance().driver.Turn(func(call.Replica) { <-release })
 	for ctx := bounded(t); ; {
 		r, err := own.Report(ctx, &inspectpb.ReportRequest{}) // each waits a while for a turn
 		if err != nil {

@@ -50,7 +50,7 @@ func openBucket(c *config.Member, dir bucket.DirPolicy) (*bucket.Bucket, error) 
 
 // checkBucket logs whether this member could upload backups. Otherwise a follower would find out
 // only once it leads. An unavailable bucket must not prevent a start.
-func (s *Server) checkBucket() {
+func (s *instance) checkBucket() {
 	if s.bucket == nil {
 		return
 	}
@@ -79,11 +79,11 @@ func (s *Server) checkBucket() {
 	}
 }
 
-func (s *Server) backupUnset() bool { return s.bucket == nil && !s.config.BackupOff }
+func (s *instance) backupUnset() bool { return s.bucket == nil && !s.config.BackupOff }
 
 // warnIfBackupUnconfigured logs once if the cluster has a backup series that this member would not
 // continue. It keeps checking, as another member may start a series at any time.
-func (s *Server) warnIfBackupUnconfigured() {
+func (s *instance) warnIfBackupUnconfigured() {
 	if !s.backupUnset() {
 		return
 	}
@@ -108,18 +108,9 @@ func (s *Server) warnIfBackupUnconfigured() {
 		"intended", zap.String("series", series))
 }
 
-// BackupErr returns why this member's latest listing or upload of backups failed, or nil. A
-// follower accesses the bucket only at its start. It may be called after Close.
-func (s *Server) BackupErr() error {
-	if s.bucket == nil {
-		return nil
-	}
-	return s.bucket.Err()
-}
-
 // backupPorts returns nil without a bucket. The lanes belong to the driver, so the member's files
 // stay open while an upload reads them.
-func (s *Server) backupPorts() *backup.Config {
+func (s *instance) backupPorts() *backup.Config {
 	if s.bucket == nil {
 		return nil
 	}
@@ -144,7 +135,7 @@ func newSeriesID() string {
 
 // backupDirPolicy implements bucket.DirPolicy. A directory that has had backups and is now missing
 // is probably not mounted. Creating it would put the backups on the local disk.
-type backupDirPolicy struct{ *Server }
+type backupDirPolicy struct{ *instance }
 
 func (d backupDirPolicy) MayCreate() bool {
 	v := d.driver.View()

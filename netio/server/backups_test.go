@@ -68,7 +68,7 @@ func TestBackups_ReachTheBucket(t *testing.T) {
 	if logs.FilterField(zap.String("retention", c.BackupKeep.String())).Len() != 1 {
 		t.Error("the retention is not logged")
 	}
-	history := s.driver.Status().Backup.History
+	history := s.instance().driver.Status().Backup.History
 	if !regexp.MustCompile("^[0-9a-f]{16}$").MatchString(history) || history == newSeriesID() {
 		t.Errorf("the history is %q", history)
 	}
@@ -189,7 +189,7 @@ func TestBackups_ADroppedFlagIsReported(t *testing.T) {
 			sample := fmt.Sprint(`\ndetcd_backup_unconfigured `, step.want)
 			return strings.Contains(report.String(), sample) &&
 				logs.FilterMessageSnippet("has no --backup-to").Len() == step.want &&
-				(step.url == "" || s.driver.Status().Backup.History != "")
+				(step.url == "" || s.instance().driver.Status().Backup.History != "")
 		})
 		if err := s.Close(ctx); err != nil {
 			t.Fatal(err)
@@ -240,7 +240,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 	}
 	writeAndStop := func(s *Server) (backedUp bool) {
 		t.Helper()
-		history := s.driver.Status().Backup.History
+		history := s.instance().driver.Status().Backup.History
 		put, err := dial(t, s).Put(ctx, "k", "v")
 		must(err)
 		must(s.Close(ctx))
@@ -259,7 +259,7 @@ func TestBackups_ACleanStopAndAMissingMount(t *testing.T) {
 
 	s := start(t, c)
 	awaitLog("created the backup directory")
-	apitest.Until(t, ctx, "an upload is noted", func() bool { return !backupDirPolicy{s}.MayCreate() })
+	apitest.Until(t, ctx, "an upload is noted", func() bool { return !backupDirPolicy{s.instance()}.MayCreate() })
 	if !writeAndStop(s) {
 		t.Error("the last write is not backed up")
 	}

@@ -18,7 +18,7 @@ import (
 
 // encodedMemberList returns the member list for peers that request it. It returns nil until this
 // member runs and is in the list.
-func (s *Server) encodedMemberList() []byte {
+func (s *instance) encodedMemberList() []byte {
 	if !s.progress.running.Load() {
 		return nil
 	}
@@ -35,7 +35,7 @@ func (s *Server) encodedMemberList() []byte {
 }
 
 // fetchClusterInfo requests the cluster id and the member list from a peer URL.
-func (s *Server) fetchClusterInfo(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
+func (s *instance) fetchClusterInfo(ctx context.Context, url string) (cluster uint64, members []*pb.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, transport.DialTimeoutFor(s.config.ElectionTimeout))
 	defer cancel()
 	cluster, memberList, err := transport.FetchMemberList(ctx, url, s.sockets.tls)
@@ -48,7 +48,7 @@ func (s *Server) fetchClusterInfo(ctx context.Context, url string) (cluster uint
 
 // bootPeers sends the peer requests of startup, until ctx is done.
 type bootPeers struct {
-	*Server
+	*instance
 	ctx   context.Context
 	start time.Time
 }
@@ -91,7 +91,7 @@ const peerCheckDelay = 2 * time.Second
 // watchBootstrap diagnoses a bootstrap that hangs because peers with different flags belong to
 // another cluster. It logs the difference, at doubling intervals. The member cannot know which
 // flags are right, so it keeps waiting, as etcd does.
-func (s *Server) watchBootstrap(identity boot.Identity) {
+func (s *instance) watchBootstrap(identity boot.Identity) {
 	for delay := peerCheckDelay; ; delay *= 2 {
 		select {
 		case <-time.After(delay):
@@ -108,7 +108,7 @@ func (s *Server) watchBootstrap(identity boot.Identity) {
 
 // checkPeerURLs warns if the cluster expects this member at other URLs than it advertises. As in
 // etcd, the flag does not change them, and peers may dial a port on which nothing listens.
-func (s *Server) checkPeerURLs() {
+func (s *instance) checkPeerURLs() {
 	select {
 	case <-time.After(peerCheckDelay):
 	case <-s.ready:

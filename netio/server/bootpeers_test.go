@@ -39,7 +39,7 @@ func TestAskAround_TheFormerMemberAtAnAddressIsNotTheNewOne(t *testing.T) {
 	first := &pb.Member{ID: 1, Name: "first", PeerURLs: []string{"http://127.0.0.1:2"}}
 	lags := teller(t, first, &pb.Member{ID: 2, Name: "former", PeerURLs: own})
 	knows := teller(t, first, &pb.Member{ID: 3, PeerURLs: own})
-	s := &Server{log: zap.NewNop(), sockets: &peerSockets{}}
+	s := &instance{log: zap.NewNop(), sockets: &peerSockets{}}
 	begins := &boot.Start{Flags: boot.Flags{Name: "new"}, Peers: bootPeers{s, t.Context(), time.Now()}}
 	byName := map[string][]string{"first": first.PeerURLs, "new": own}
 	for _, c := range []struct {

@@ -36,7 +36,7 @@ func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
 	voter := func() {
 		t.Helper()
 		for ctx := bounded(t); ; time.Sleep(10 * time.Millisecond) {
-			if _, err := client.MemberPromote(ctx, uint64(s.self)); err == nil {
+			if _, err := client.MemberPromote(ctx, uint64(s.instance().self)); err == nil {
 				return
 			} else if rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(rpctypes.ErrGRPCLearnerNotReady) {
 				t.Fatal(err)
@@ -70,10 +70,10 @@ func TestRefusals_WhatTheyNameByHandHelps(t *testing.T) {
 
 	// The cluster has removed a member whose data is damaged: member add, and an empty directory.
 	stop(t, s)
-	if _, err := client.MemberRemove(bounded(t), uint64(s.self)); err != nil {
+	if _, err := client.MemberRemove(bounded(t), uint64(s.instance().self)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.RemoveAll(s.dir.WAL().Dir()); err != nil {
+	if err := os.RemoveAll(s.instance().dir.WAL().Dir()); err != nil {
 		t.Fatal(err)
 	}
 	c.RepairFromPeers = true
@@ -141,11 +141,11 @@ func TestRefusals_AInitialMemberIsToldWhomToAsk(t *testing.T) {
 		t.Fatal(err)
 	}
 	stop(t, s)
-	names, err := s.dir.WAL().List()
+	names, err := s.instance().dir.WAL().List()
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(s.dir.WAL().Dir(), names[len(names)-1])
+	path := filepath.Join(s.instance().dir.WAL().Dir(), names[len(names)-1])
 	log, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -165,8 +165,8 @@ func TestRefusals_AInitialMemberIsToldWhomToAsk(t *testing.T) {
 		t.Fatalf("it does not name %s: %v", all, err)
 	}
 	c.RepairFromPeers = true
-	before := s.self
-	if s = start(t, c); s.self == before {
+	before := s.instance().self
+	if s = start(t, c); s.instance().self == before {
 		t.Error("no new member has taken its place")
 	}
 	if got, err := dial(t, others[0]).Get(bounded(t), "k"); err != nil || len(got.Kvs) != 1 {

@@ -25,7 +25,7 @@ const (
 
 // checkClocks warns about each connected peer whose clock differs from this member's. Consensus
 // does not depend on clocks, so nothing else would reveal the cause of rejected tokens.
-func (s *Server) checkClocks() {
+func (s *instance) checkClocks() {
 	for _, peer := range s.peers.Peers() {
 		if peer.Active() {
 			s.checkClock(peer)
@@ -33,7 +33,7 @@ func (s *Server) checkClocks() {
 	}
 }
 
-func (s *Server) checkClock(peer transport.PeerStatus) {
+func (s *instance) checkClock(peer transport.PeerStatus) {
 	for _, url := range peer.URLs {
 		sent := time.Now()
 		peerTime, ok := s.probeTime(url)
@@ -53,7 +53,7 @@ func (s *Server) checkClock(peer transport.PeerStatus) {
 }
 
 // probeTime requests the time of the member at a peer URL.
-func (s *Server) probeTime(url string) (_ time.Time, ok bool) {
+func (s *instance) probeTime(url string) (_ time.Time, ok bool) {
 	ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+probePath, nil)

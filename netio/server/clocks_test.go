@@ -28,10 +28,10 @@ func TestClocks_WarnsOnlyAboutAPeerThatDiffers(t *testing.T) {
 	s := startThree(t, func(c *config.Member) { c.Logger = zap.New(core) })[0]
 	warnings := func() []observer.LoggedEntry { return logs.FilterFieldKey("clock-drift").All() }
 	await(t, "time of a real peer", func() bool {
-		_, ok := s.probeTime(s.peers.Peers()[0].URLs[0])
+		_, ok := s.instance().probeTime(s.instance().peers.Peers()[0].URLs[0])
 		return ok
 	})
-	s.checkClocks()
+	s.instance().checkClocks()
 	if got := warnings(); len(got) > 0 {
 		t.Fatalf("with one clock: %v", got)
 	}
@@ -45,7 +45,7 @@ func TestClocks_WarnsOnlyAboutAPeerThatDiffers(t *testing.T) {
 	timeless := serve(func() any { return struct{}{} })
 	for i, drift := range []time.Duration{7 * time.Minute, -time.Hour} {
 		skewed := serve(func() any { return map[string]any{"Now": time.Now().Add(drift)} })
-		s.checkClock(transport.PeerStatus{ID: 0xab, URLs: []string{timeless, skewed, skewed}})
+		s.instance().checkClock(transport.PeerStatus{ID: 0xab, URLs: []string{timeless, skewed, skewed}})
 		if len(warnings()) != i+1 {
 			t.Fatalf("drift %v: warnings %v", drift, warnings())
 		}

@@ -10,16 +10,8 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 )
 
-// Close transfers leadership, refuses new connections, lets the calls in flight finish, and stops
-// the member. Once ctx is done, it aborts the rest as a crash would, and returns an error. No
-// acknowledged write is lost. A deadline before StopTimeout shortens the calls' time first.
-func (s *Server) Close(ctx context.Context) error {
-	s.closeOnce.Do(func() { s.closeErr = s.close(ctx) })
-	return s.closeErr
-}
-
 // close stops all parts that have started.
-func (s *Server) close(ctx context.Context) error {
+func (s *instance) close(ctx context.Context) error {
 	var errs []error
 	s.drain(ctx)
 	s.cancel()
@@ -69,7 +61,7 @@ func memberStopTimeout(c *config.Member) time.Duration {
 
 // drain moves leadership and clients away while Raft still runs. A member that stopped first could
 // not tell its clients whether the writes that it has forwarded are applied.
-func (s *Server) drain(ctx context.Context) {
+func (s *instance) drain(ctx context.Context) {
 	select {
 	case <-s.ready:
 	default:

@@ -15,9 +15,9 @@ func TestDrain_ExpiresNoLease(t *testing.T) {
 	if _, err := dial(t, s).Grant(bounded(t), ttl); err != nil {
 		t.Fatal(err)
 	}
-	s.drain(t.Context())
+	s.instance().drain(t.Context())
 	time.Sleep((ttl + 1) * time.Second)
-	v := s.driver.View()
+	v := s.instance().driver.View()
 	defer v.Release()
 	if n := v.LeaseCount(); n != 1 {
 		t.Errorf("%d leases are left, want 1", n)

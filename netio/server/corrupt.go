@@ -11,21 +11,19 @@ import (
 	"github.com/detcd/detcd/node/storage/values"
 )
 
-// Quarantine isolates a member that has failed with integrity.ErrDiffers, instead of Close. Peers see a
-// crash. Clients are disconnected, and new ones are redirected to other members. Only Status,
-// HashKV, health checks and metrics are still served.
-func (s *Server) Quarantine() {
+// quarantine implements Server.Quarantine.
+func (s *instance) quarantine() {
 	_ = s.peers.Close(cancelledContext()) // messages in flight are useless
 	s.apiServer.SetNotServing()
 	s.descriptors.Clients.CloseAll()
 }
 
 // fail reports a fatal error through Failed.
-func (s *Server) fail(err error) { s.driver.Fail(s.handleFailure(err)) }
+func (s *instance) fail(err error) { s.driver.Fail(s.handleFailure(err)) }
 
 // handleFailure records a fatal error for the next start, and returns it with advice for the
 // operator.
-func (s *Server) handleFailure(err error) error {
+func (s *instance) handleFailure(err error) error {
 	if !errors.Is(err, integrity.ErrDiffers) {
 		s.recordFailure(err)
 		return s.startup.ExplainHalt(err)
@@ -42,7 +40,7 @@ func (s *Server) handleFailure(err error) error {
 
 // recordFailure keeps a member whose disk is stale from starting again. Only these errors come from
 // peers; after others the disk may hang.
-func (s *Server) recordFailure(failure error) {
+func (s *instance) recordFailure(failure error) {
 	if !errors.Is(failure, core.ErrStaleData) && !errors.Is(failure, membership.ErrBootstrapped) &&
 		!errors.Is(failure, membership.ErrRemoved) {
 		return
@@ -60,7 +58,7 @@ func (s *Server) recordFailure(failure error) {
 // failureObserver handles the member's failures and corrupt files.
 type failureObserver struct {
 	core.NopObserver
-	s             *Server
+	s             *instance
 	repairCommand string // empty if there is none
 }
 

@@ -32,7 +32,7 @@ func TestCorrupt_TheNextStartKnows(t *testing.T) {
 	}
 	defer dir.Close()
 	begins := &boot.Start{Flags: boot.Flags{RepairCommand: "detcd --repair-from-peers"}, FileSystem: disk.System, Dir: dir.Dir}
-	s := &Server{self: 7, dir: dir, log: zap.NewNop(), startup: begins}
+	s := &instance{self: 7, dir: dir, log: zap.NewNop(), startup: begins}
 	if err := begins.CheckCorruptMarker(7); err != nil {
 		t.Fatalf("before anything has happened: %v", err)
 	}
@@ -82,7 +82,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 	moving.SetEndpoints(endpoints...)
 
 	// Another member says that a majority has another state. No fault of this one's memory can be made from outside.
-	s.driver.Receive(servers[1].self, wrongHash(s.driver.Status()))
+	s.instance().driver.Receive(servers[1].instance().self, wrongHash(s.instance().driver.Status()))
 	select {
 	case err := <-s.Failed():
 		if !errors.Is(err, integrity.ErrDiffers) {
@@ -95,7 +95,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 
 	ctx := bounded(t)
 	told, err := alone.Status(ctx, endpoints[0])
-	if want := fmt.Sprintf("memberID:%d  alarm:CORRUPT", s.self); err != nil || !slices.Contains(told.Errors, want) {
+	if want := fmt.Sprintf("memberID:%d  alarm:CORRUPT", s.instance().self); err != nil || !slices.Contains(told.Errors, want) {
 		t.Errorf("its status is %v, error %v; want %s", told, err, want)
 	}
 	if _, err := pb.NewKVClient(alone.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); status.Code(err) != codes.Unavailable {

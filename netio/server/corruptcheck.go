@@ -36,7 +36,7 @@ var ErrInconsistent = errors.New("found data inconsistency with peers")
 // Two hashes cannot show which member is right, so the check passes if at least as many peers agree
 // as differ. A correct member can thus still start beside a corrupt one. Peers that do not respond,
 // or have another compaction revision, are skipped.
-func (s *Server) checkHashes() bool {
+func (s *instance) checkHashes() bool {
 	if !s.config.InitialCorruptCheck {
 		return true
 	}
@@ -103,7 +103,7 @@ type peerHash struct {
 
 // fetchPeerHashes fetches the members' hashes concurrently, and returns them in the same order.
 // Like etcd, it uses peer URLs: a member has no auth token for a client URL.
-func (s *Server) fetchPeerHashes(members []logentry.MemberInfo, rev int64) []peerHash {
+func (s *instance) fetchPeerHashes(members []logentry.MemberInfo, rev int64) []peerHash {
 	ctx, cancel := context.WithTimeout(s.ctx, peerHashTimeout)
 	defer cancel()
 	hashes := make([]peerHash, len(members))
@@ -119,7 +119,7 @@ func (s *Server) fetchPeerHashes(members []logentry.MemberInfo, rev int64) []pee
 var errPeerNotReady = errors.New("the peer is not ready")
 
 // fetchPeerHash tries each of a member's peer URLs, and retries while it is not ready.
-func (s *Server) fetchPeerHash(ctx context.Context, m *logentry.MemberInfo, rev int64) peerHash {
+func (s *instance) fetchPeerHash(ctx context.Context, m *logentry.MemberInfo, rev int64) peerHash {
 	for {
 		fetchErr := errors.New("no peer URL responded")
 		for _, url := range m.PeerURLs {
@@ -141,7 +141,7 @@ func (s *Server) fetchPeerHash(ctx context.Context, m *logentry.MemberInfo, rev 
 }
 
 // requestHashKV requests the hash at one URL, and checks that the expected member responded.
-func (s *Server) requestHashKV(ctx context.Context, url string, member uint64, rev int64) (*pb.HashKVResponse, error) {
+func (s *instance) requestHashKV(ctx context.Context, url string, member uint64, rev int64) (*pb.HashKVResponse, error) {
 	reqBody := strings.NewReader(fmt.Sprintf(`{"revision":%d}`, rev))
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+hashPath, reqBody)
 	if err != nil {

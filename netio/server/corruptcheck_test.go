@@ -25,7 +25,7 @@ import (
 // returns the status of the answer.
 func standBefore(t *testing.T, s *Server, change func(*pb.HashKVResponse) int) string {
 	t.Helper()
-	pages := &peerHandler{driver: s.driver, memberList: s.encodedMemberList}
+	pages := &peerHandler{driver: s.instance().driver, memberList: s.instance().encodedMemberList}
 	front := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		honest, resp := httptest.NewRecorder(), &pb.HashKVResponse{}
 		pages.ServeHTTP(honest, r)
@@ -119,7 +119,7 @@ func TestServer_ComparesItsKeysWithOthersBeforeItServes(t *testing.T) {
 	} {
 		t.Run(at.name, func(t *testing.T) {
 			for i, place := range at.places {
-				id := uint64(servers[i].self)
+				id := uint64(servers[i].instance().self)
 				if _, err := root.MemberUpdate(bounded(t), id, []string{place(servers[i])}); err != nil {
 					t.Fatal(err)
 				}

@@ -11,7 +11,7 @@ import (
 
 // debugVars returns etcd's variables of /debug/vars, as JSON. They are not in package expvar, as a
 // process may embed several members, or etcd too.
-func (s *Server) debugVars(ctx context.Context) map[string]string {
+func (s *instance) debugVars(ctx context.Context) map[string]string {
 	vars := map[string]string{
 		"file_descriptor_limit": fmt.Sprint(capacity.DescriptorLimit()), "raft.status": "null",
 	}

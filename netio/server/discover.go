@@ -19,7 +19,7 @@ import (
 const discoveredName = "DISCOVERED"
 
 // discover sets InitialCluster from discovery, if that is configured.
-func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
+func (s *instance) discover(ctx context.Context, hasIdentity bool) error {
 	c := &s.config
 	if !discovery.Enabled(&c.Discovery) {
 		return nil
@@ -57,7 +57,7 @@ func (s *Server) discover(ctx context.Context, hasIdentity bool) error {
 	return nil
 }
 
-func (s *Server) lookupMembers(ctx context.Context) (string, error) {
+func (s *instance) lookupMembers(ctx context.Context) (string, error) {
 	c := &s.config
 	if !discovery.UsesRegistry(&c.Discovery) {
 		return discovery.BySRV(&c.Discovery, c.Name, c.AdvertisePeerURLs, s.log)

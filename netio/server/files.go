@@ -26,7 +26,7 @@ type fileStatus struct {
 const fileCheckInterval = 2 * time.Second
 
 // checkFiles checks that the member's files are still in place.
-func (s *Server) checkFiles() {
+func (s *instance) checkFiles() {
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
 	err := s.dir.FilesMissing()
@@ -36,7 +36,7 @@ func (s *Server) checkFiles() {
 }
 
 // handleFileWait is called when a file operation waits for its directory or a descriptor.
-func (s *Server) handleFileWait(path string, err error) {
+func (s *instance) handleFileWait(path string, err error) {
 	if !errors.Is(err, disk.ErrFilesMissing) {
 		s.descriptors.FileWaits(path, err)
 		return

@@ -41,10 +41,10 @@ func page(t *testing.T, s *Server, path string) (int, string) {
 // awaitUnwritable waits until a member says whether it takes writes.
 func awaitUnwritable(t *testing.T, s *Server, want bool) {
 	t.Helper()
-	for ctx := bounded(t); (s.files.writeError() != nil) != want; {
+	for ctx := bounded(t); (s.instance().files.writeError() != nil) != want; {
 		select {
 		case <-ctx.Done():
-			t.Fatalf("the member says %v", s.files.writeError())
+			t.Fatalf("the member says %v", s.instance().files.writeError())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -172,7 +172,7 @@ func TestFiles_OfOneMemberOfThree(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitUnwritable(t, servers[0], true)
-	if err := servers[0].files.writeError(); !errors.Is(err, disk.ErrFilesMissing) {
+	if err := servers[0].instance().files.writeError(); !errors.Is(err, disk.ErrFilesMissing) {
 		t.Errorf("the member says %v", err)
 	}
 	client := dial(t, servers[0])
@@ -248,7 +248,7 @@ func TestFiles_ATruncatedWALStopsWrites(t *testing.T) {
 		if _, err := client.Put(bounded(t), "k", "acknowledged"); err != nil {
 			t.Fatal(err)
 		}
-		segment := filepath.Join(s.dir.LogPath(), "wal-0000000000000001.seg")
+		segment := filepath.Join(s.instance().dir.LogPath(), "wal-0000000000000001.seg")
 		if err := os.Truncate(segment, 0); err != nil {
 			t.Fatal(err)
 		}

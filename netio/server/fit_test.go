@@ -57,8 +57,8 @@ func takeSnapshot(t *testing.T, s *Server, client *clientv3.Client) {
 		t.Fatal(err)
 	}
 	await(t, "snapshot", func() bool {
-		all, err := snapshot.List(s.dir.Snapshots())
-		return err == nil && len(all) > 0 && s.driver.Status().SnapshotIndex == all[0].Index
+		all, err := snapshot.List(s.instance().dir.Snapshots())
+		return err == nil && len(all) > 0 && s.instance().driver.Status().SnapshotIndex == all[0].Index
 	})
 }
 
@@ -115,8 +115,8 @@ func TestStart_IsNotRefusedForHistoryThatLeavesTheMemory(t *testing.T) {
 	s = start(t, c)
 	client = dial(t, s)
 	// A member ends its own alarm once it knows that it has room.
-	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: uint64(s.self)}
-	if _, err := s.driver.Propose(bounded(t), &pb.InternalRaftRequest{Alarm: alarm}); err != nil {
+	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE, MemberID: uint64(s.instance().self)}
+	if _, err := s.instance().driver.Propose(bounded(t), &pb.InternalRaftRequest{Alarm: alarm}); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "room", func() bool {

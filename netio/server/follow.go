@@ -61,7 +61,7 @@ func openSource(c *config.Member, log *zap.Logger, runInTurn func(func())) (*sha
 }
 
 // followPorts returns nil without a source.
-func (s *Server) followPorts() *shadow.Config {
+func (s *instance) followPorts() *shadow.Config {
 	if s.source == nil {
 		return nil
 	}
@@ -85,11 +85,11 @@ func requiresCertificates(c *config.Member) bool {
 }
 
 // runInTurn runs the callback for a source response in the event loop.
-func (s *Server) runInTurn(callback func()) { s.sourceLane.Run(func() {}, callback) }
+func (s *instance) runInTurn(callback func()) { s.sourceLane.Run(func() {}, callback) }
 
 // closeSourceOnPromotion closes the source connections once the cluster is promoted. Otherwise it
 // would keep redialling ports that may be this cluster's own by now.
-func (s *Server) closeSourceOnPromotion() {
+func (s *instance) closeSourceOnPromotion() {
 	promoted := func(v *statemachine.View) bool { return v.Following().Phase == logentry.Promoted }
 	if s.source != nil && s.await(promoted) {
 		s.source.Close()

@@ -36,9 +36,13 @@ func (l *listener) url() string {
 // inProcess reports whether only this process can reach the listener.
 func (l *listener) inProcess() bool { return listen.InProcess(l.Addr()) }
 
+func listenOptions(c *config.Member, pool *listen.Pool) listen.Options {
+	return listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress, Pool: pool}
+}
+
 // openListeners opens a socket for each configured address, without accepting connections yet. http
 // and https URLs with the same address share a socket.
-func openListeners(c *config.Member) (_ []listener, err error) {
+func openListeners(c *config.Member, pool *listen.Pool) (_ []listener, err error) {
 	var listeners []listener
 	defer func() {
 		if err != nil {
@@ -53,7 +57,7 @@ func openListeners(c *config.Member) (_ []listener, err error) {
 			key := fmt.Sprint(t, listen.Address(u))
 			i, ok := indexByAddr[key]
 			if !ok {
-				l, err := listen.Open(u, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
+				l, err := listen.Open(u, listenOptions(c, pool))
 				if err != nil {
 					return err
 				}
@@ -89,14 +93,8 @@ func openListeners(c *config.Member) (_ []listener, err error) {
 	if err := open(c.ListenMetricsURLs, apiserver.Metrics); err != nil {
 		return nil, err
 	}
-	for _, l := range c.ClientListeners {
+	for _, l := range pool.LendGiven() {
 		listeners = append(listeners, listener{Listener: l, traffic: apiserver.All, plain: true})
 	}
 	return listeners, nil
-}
-
-// keepCallersListeners leaves Config.ClientListeners open for the next attempt to start, which
-// could not reopen them. openListeners has put them last.
-func (s *Server) keepCallersListeners() {
-	s.listeners = s.listeners[:max(0, len(s.listeners)-len(s.config.ClientListeners))]
 }

@@ -68,7 +68,7 @@ func addAndStart(t *testing.T, at, old *Server, c config.Member) *Server {
 	t.Helper()
 	client := dial(t, at)
 	if old != nil {
-		_, err := client.MemberRemove(bounded(t), uint64(old.self))
+		_, err := client.MemberRemove(bounded(t), uint64(old.instance().self))
 		noError(t, err)
 	}
 	_, err := client.MemberAdd(bounded(t), listen.FormatURLs(c.AdvertisePeerURLs))
@@ -202,7 +202,7 @@ func TestRestore_ForOtherPeersIsExplainedAndCanBeForced(t *testing.T) {
 	c.ForceNewCluster = true
 	s = start(t, c)
 	wantKey(t, s, "k", true)
-	if s.driver.Status().HistoryID == 0 {
+	if s.instance().driver.Status().HistoryID == 0 {
 		t.Error("the forced start has no history id")
 	}
 }
@@ -274,7 +274,7 @@ func TestFirstMember_IsWiped(t *testing.T) {
 		}
 		c.ForceNewCluster = true
 		s = start(t, c)
-		await(t, "foreign peers", func() bool { return len(s.driver.Status().ForeignPeers) > 0 })
+		await(t, "foreign peers", func() bool { return len(s.instance().driver.Status().ForeignPeers) > 0 })
 		wantKey(t, s, "second", true)
 		wantKey(t, s, "first", false)
 	})

@@ -66,7 +66,7 @@ type peerSockets struct {
 }
 
 // listenPeers opens the peer listeners, without accepting connections yet.
-func listenPeers(c *config.Member, log port.Logger) (s *peerSockets, err error) {
+func listenPeers(c *config.Member, pool *listen.Pool, log port.Logger) (s *peerSockets, err error) {
 	s = &peerSockets{}
 	if slices.ContainsFunc(c.ListenPeerURLs, listen.RequiresTLS) && !tls.CanListen(&c.PeerTLS) {
 		return nil, fmt.Errorf("TLS key/cert (--peer-cert-file, --peer-key-file) must be provided for peer urls %v with HTTPS scheme", listen.FormatURLs(c.ListenPeerURLs))
@@ -75,7 +75,8 @@ func listenPeers(c *config.Member, log port.Logger) (s *peerSockets, err error) 
 	if err != nil {
 		return nil, err
 	}
-	s.listeners, err = transport.Listen(listen.FormatURLs(c.ListenPeerURLs), s.tls, listen.Options{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress})
+	s.listeners, err = transport.Listen(listen.FormatURLs(c.ListenPeerURLs), s.tls,
+		listenOptions(c, pool))
 	return s, err
 }
 
@@ -105,7 +106,7 @@ func localAddr(c *config.Member, log port.Logger) net.IP {
 }
 
 // openPeers creates the transport, which takes ownership of the peer listeners.
-func (s *Server) openPeers(cluster uint64, log port.Logger) {
+func (s *instance) openPeers(cluster uint64, log port.Logger) {
 	c, sockets, d := &s.config, s.sockets, s.driver
 	g := &latch{opened: make(chan struct{})}
 	listeners := sockets.listeners

@@ -21,7 +21,7 @@ func TestServer_AMemberThatOthersCantDialTakesPart(t *testing.T) {
 			c.ListenPeerURLs = []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
 		}
 	})
-	active := fmt.Sprintf(`etcd_network_active_peers{Local="%s",Remote="%s"} 1`, formatID(servers[1].self), formatID(servers[2].self))
+	active := fmt.Sprintf(`etcd_network_active_peers{Local="%s",Remote="%s"} 1`, formatID(servers[1].instance().self), formatID(servers[2].instance().self))
 	if all := metricsOf(t, servers[1]); !strings.Contains(all, active) {
 		t.Errorf("the metrics have no %s", active)
 	}
@@ -40,7 +40,7 @@ func TestServer_MemberUpdatesCutNobodyOff(t *testing.T) {
 	client := dial(t, servers[0])
 	for round := range 2 {
 		for i, s := range servers {
-			if _, err := client.MemberUpdate(bounded(t), uint64(s.self), []string{fmt.Sprintf("https://127.0.0.1:%d", 1+3*round+i)}); err != nil {
+			if _, err := client.MemberUpdate(bounded(t), uint64(s.instance().self), []string{fmt.Sprintf("https://127.0.0.1:%d", 1+3*round+i)}); err != nil {
 				t.Fatalf("round %d, member %d: %v", round, i, err)
 			}
 		}

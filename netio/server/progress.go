@@ -62,7 +62,7 @@ func (p *startProgress) describe() string {
 }
 
 // logProgress logs the startup progress periodically, until clients are served.
-func (s *Server) logProgress() {
+func (s *instance) logProgress() {
 	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {

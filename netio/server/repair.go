@@ -17,7 +17,7 @@ import (
 // rest.
 
 // handleReplace serves a peer's request to be replaced. It returns nil, or the error text.
-func (s *Server) handleReplace(ctx context.Context, old port.MemberID, payload []byte) []byte {
+func (s *instance) handleReplace(ctx context.Context, old port.MemberID, payload []byte) []byte {
 	err := s.replaceMember(ctx, old, payload)
 	s.log.Info("a member that lost its data requested a replacement", zap.String("old-member-id", formatID(old)), zap.Error(err))
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *Server) handleReplace(ctx context.Context, old port.MemberID, payload [
 	return nil
 }
 
-func (s *Server) replaceMember(ctx context.Context, old port.MemberID, payload []byte) error {
+func (s *instance) replaceMember(ctx context.Context, old port.MemberID, payload []byte) error {
 	req, err := boot.DecodeReplacementRequest(payload)
 	switch {
 	case err != nil:
@@ -51,7 +51,7 @@ func (s *Server) replaceMember(ctx context.Context, old port.MemberID, payload [
 }
 
 // finishRepair waits until a repaired member is a voter, if its predecessor was one.
-func (s *Server) finishRepair() {
+func (s *instance) finishRepair() {
 	isVoter := func(v *statemachine.View) bool {
 		m, ok := v.Member(uint64(s.self))
 		return ok && !m.Learner

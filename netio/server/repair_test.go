@@ -91,7 +91,7 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 			}
 		}, "--repair-from-peers"},
 	} {
-		before := s.self
+		before := s.instance().self
 		stop(t, s)
 		lost.wipe()
 		for range lost.starts {
@@ -101,7 +101,7 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 		}
 		c.RepairFromPeers = true
 		s = start(t, c)
-		if s.self == before {
+		if s.instance().self == before {
 			t.Fatalf("%s is lost, and the member has its old id", lost.name)
 		}
 		ctx, asked := bounded(t), dial(t, s)
@@ -121,10 +121,10 @@ func TestRepairFromPeers_AfterRefusedStarts(t *testing.T) {
 		}
 		// With the flag, a member whose data is in order stays who it is, also without the file
 		// that says so.
-		self := s.self
+		self := s.instance().self
 		stop(t, s)
-		remove(filepath.Join(s.dir.Notes(), identityName))
-		if s = start(t, c); s.self != self {
+		remove(filepath.Join(s.instance().dir.Notes(), identityName))
+		if s = start(t, c); s.instance().self != self {
 			t.Errorf("a member in order was replaced")
 		}
 		c.RepairFromPeers = false
@@ -143,7 +143,7 @@ func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 	})
 	restartWithoutHistory(t, servers)
 	s, client := servers[2], dial(t, servers[0])
-	c, old := s.config, uint64(s.self)
+	c, old := s.config, uint64(s.instance().self)
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -158,7 +158,7 @@ func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 		check(os.Rename(c.DataDir, aside))
 		_ = refusedToStart(t, c) // which makes the directory again
 		note := fmt.Sprintf("cluster %x\nreplaces %x\nvotes true\n", list.Header.ClusterId, old)
-		check(datadir.WriteNote(disk.System, filepath.Join(s.dir.Notes(), "REPAIR"), note))
+		check(datadir.WriteNote(disk.System, filepath.Join(s.instance().dir.Notes(), "REPAIR"), note))
 		if err := refusedToStart(t, c); !strings.Contains(err.Error(), "is not finished") {
 			t.Fatalf("without the flag: %v", err)
 		}
@@ -172,18 +172,18 @@ func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 	}
 	check(os.RemoveAll(c.DataDir))
 	check(os.Rename(aside, c.DataDir))
-	if s = start(t, c); uint64(s.self) != old {
-		t.Fatalf("with the files of member %x it is %x", old, uint64(s.self))
+	if s = start(t, c); uint64(s.instance().self) != old {
+		t.Fatalf("with the files of member %x it is %x", old, uint64(s.instance().self))
 	}
 
 	cutOff()
 	_, err = client.MemberRemove(bounded(t), old)
 	check(err)
-	added, err := client.MemberAddAsLearner(bounded(t), s.startup.AdvertisePeerURLs)
+	added, err := client.MemberAddAsLearner(bounded(t), s.instance().startup.AdvertisePeerURLs)
 	check(err)
 	c.JoinExisting, c.RepairFromPeers = true, true
-	if s = start(t, c); uint64(s.self) != added.Member.ID {
-		t.Errorf("it is member %x, and %x was added", uint64(s.self), added.Member.ID)
+	if s = start(t, c); uint64(s.instance().self) != added.Member.ID {
+		t.Errorf("it is member %x, and %x was added", uint64(s.instance().self), added.Member.ID)
 	}
 }
 
@@ -198,8 +198,8 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 	})
 	for i, s := range servers {
 		who, err := initialMembers(&s.config)
-		if err != nil || who.Self != s.self {
-			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.self, who.Self, err)
+		if err != nil || who.Self != s.instance().self {
+			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.instance().self, who.Self, err)
 		}
 	}
 }
@@ -208,8 +208,8 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 func TestRepairFromPeers_ARunningMemberDoesNotReplaceItself(t *testing.T) {
 	servers := startThree(t, func(*config.Member) {})
 	s := servers[0]
-	replacement := boot.ReplacementRequest{URLs: s.startup.AdvertisePeerURLs}
-	err := s.replaceMember(bounded(t), s.self, replacement.Encode())
+	replacement := boot.ReplacementRequest{URLs: s.instance().startup.AdvertisePeerURLs}
+	err := s.instance().replaceMember(bounded(t), s.instance().self, replacement.Encode())
 	if err == nil || !strings.Contains(err.Error(), "while it is running") {
 		t.Errorf("error %v", err)
 	}
@@ -236,7 +236,7 @@ func restartWithoutHistory(t *testing.T, servers []*Server) {
 	record = append(binary.LittleEndian.AppendUint32(nil, sum), record...)
 	for _, s := range servers {
 		stop(t, s)
-		for _, dir := range []string{s.dir.LogPath(), s.dir.SnapshotPath()} {
+		for _, dir := range []string{s.instance().dir.LogPath(), s.instance().dir.SnapshotPath()} {
 			if err := os.WriteFile(filepath.Join(dir, "lineage"), record, 0o600); err != nil {
 				t.Fatal(err)
 			}

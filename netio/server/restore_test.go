@@ -117,7 +117,7 @@ func TestRestoreBackup_BringsEverythingBack(t *testing.T) {
 	if left, err := client.TimeToLive(ctx, lease.ID, clientv3.WithAttachedKeys()); err != nil || left.GrantedTTL != 1000 || len(left.Keys) != 1 {
 		t.Errorf("the lease: %v, error %v", left, err)
 	}
-	v := s.driver.View()
+	v := s.instance().driver.View()
 	defer v.Release()
 	if on, _ := v.Auth(); !on || bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix)) || len(v.TokenKey()) == 0 {
 		t.Errorf("tokens are signed with a key that whoever has the backup can make: %q", v.TokenKey())

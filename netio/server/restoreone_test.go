@@ -26,7 +26,7 @@ func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
 	if _, err := client.Put(bounded(t), "k", "newer"); err != nil {
 		t.Fatal(err)
 	}
-	c, id := servers[2].config, servers[2].self
+	c, id := servers[2].config, servers[2].instance().self
 	empty := func(s *Server) {
 		t.Helper()
 		if stop(t, s); os.RemoveAll(c.DataDir) != nil {
@@ -49,7 +49,7 @@ func TestRestore_OfOneMemberIsRefusedByTheOthers(t *testing.T) {
 	await(t, "refusal", func() bool {
 		return lines.FilterMessageSnippet("#members-have-different-histories").Len() > 0
 	})
-	if status := odd.driver.Status(); status.Leader != 0 {
+	if status := odd.instance().driver.Status(); status.Leader != 0 {
 		t.Errorf("it follows member %v", status.Leader)
 	}
 

@@ -87,7 +87,7 @@ func TestRevocation_DisconnectsAPeer(t *testing.T) {
 	})
 	ca.Revoke(crl, last)
 	if !processtest.Poll(suite.Timeout(), 10*time.Millisecond, func() bool {
-		return servers[2].driver.Status().Leader == 0
+		return servers[2].instance().driver.Status().Leader == 0
 	}) {
 		t.Error("the revoked member still has a leader")
 	}

@@ -121,7 +121,7 @@ func TestStart_UpgradesAnOldDirectoryUnlessItIsRefused(t *testing.T) {
 	}
 	flipHeader()
 	s := start(t, c)
-	if s.dir.HasLegacyLayout() {
+	if s.instance().dir.HasLegacyLayout() {
 		t.Error("the metadata files are still beside member/")
 	}
 	stop(t, s)

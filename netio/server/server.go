@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -59,8 +58,9 @@ var (
 	ErrAuthOptions = secrets.ErrAuthOptions
 )
 
-// Server is a running member.
-type Server struct {
+// instance is the member from one opening of its data until it is closed. A Server replaces it to
+// reopen.
+type instance struct {
 	config      config.Member
 	options     Options
 	log         *zap.Logger
@@ -95,25 +95,15 @@ type Server struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 	background sync.WaitGroup
-	closeOnce  sync.Once
-	closeErr   error
 }
 
-// Start starts a member. When it returns, the sockets are open and the member runs. Clients are
-// served only once it is Ready, which takes a quorum. A member that joins a running cluster first
-// waits for a peer to respond.
-func Start(c config.Member) (*Server, error) {
-	return StartWithin(context.Background(), c, Options{})
-}
-
-// StartWithin is like Start, but gives up if ctx is done before the member runs.
-func StartWithin(ctx context.Context, c config.Member, options Options) (*Server, error) {
-	if err := Validate(&c); err != nil {
-		return nil, err
-	}
-	s, err := startOnce(ctx, c, options, nil)
+// startInstance opens the member on the given sockets. It gives up if ctx is done before the member
+// runs.
+func startInstance(ctx context.Context, c config.Member, options Options,
+	pool *listen.Pool) (*instance, error) {
+	s, err := startOnce(ctx, c, options, pool, nil)
 	if needsRepair(&c, err) {
-		return startOnce(ctx, c, options, err)
+		return startOnce(ctx, c, options, pool, err)
 	}
 	return s, err
 }
@@ -125,22 +115,19 @@ func needsRepair(c *config.Member, err error) bool {
 
 // startOnce makes one attempt to start. prevErr is the repairable error of the previous attempt, or
 // nil.
-func startOnce(ctx context.Context, c config.Member, options Options,
-	prevErr error) (_ *Server, err error) {
-	if c.Logger == nil {
-		c.Logger = zap.NewNop()
-	}
+func startOnce(ctx context.Context, c config.Member, options Options, pool *listen.Pool,
+	prevErr error) (_ *instance, err error) {
 	recent := events.NewList()
 	lines := &logging.Lines{Unredacted: recent.Core()}
 	c.Logger = lines.Wrap(c.Logger)
-	s := &Server{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
+	s := &instance{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
 	s.options = options
 	s.joined = make(chan struct{})
 	s.ready = make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if prevErr == nil && needsRepair(&c, err) {
-			s.keepCallersListeners()
+			pool.Reclaim()
 		}
 		if err != nil {
 			_ = s.close(cancelledContext())
@@ -159,14 +146,14 @@ func startOnce(ctx context.Context, c config.Member, options Options,
 		return nil, err
 	}
 	// Open the sockets first, so that a port conflict leaves no data directory behind.
-	s.listeners, err = openListeners(&s.config)
+	s.listeners, err = openListeners(&s.config, pool)
 	if err != nil {
 		return nil, err
 	}
 	if err := s.openTLS(); err != nil {
 		return nil, err
 	}
-	s.sockets, err = listenPeers(&s.config, logging.NewPort(s.log))
+	s.sockets, err = listenPeers(&s.config, pool, logging.NewPort(s.log))
 	if err != nil {
 		return nil, err
 	}
@@ -219,7 +206,7 @@ func startOnce(ctx context.Context, c config.Member, options Options,
 }
 
 // prepareStart sets s.startup.
-func (s *Server) prepareStart(ctx context.Context) {
+func (s *instance) prepareStart(ctx context.Context) {
 	s.startup = &boot.Start{
 		Flags: *s.bootFlags(), FileSystem: disk.System, Peers: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
 		MissingMount: volume.MissingMount,
@@ -252,7 +239,7 @@ func (s *Server) prepareStart(ctx context.Context) {
 
 // startMember opens the member and starts its event loop. With much data this is slow: see
 // startProgress.
-func (s *Server) startMember(identity boot.Identity) (err error) {
+func (s *instance) startMember(identity boot.Identity) (err error) {
 	self, cluster := identity.Self, identity.Cluster
 	c := &s.config
 	logger := logging.NewPort(s.log)
@@ -319,7 +306,7 @@ func (s *Server) startMember(identity boot.Identity) (err error) {
 
 // openAPIServer creates the client API server, before the member exists. Metrics and health checks
 // are served at once, clients later.
-func (s *Server) openAPIServer(identity boot.Identity, lines *logging.Lines) (err error) {
+func (s *instance) openAPIServer(identity boot.Identity, lines *logging.Lines) (err error) {
 	c := &s.config
 	limits := call.DefaultLimits()
 	limits.MaxTxnOps = int(c.MaxTxnOps)
@@ -381,7 +368,7 @@ func alarmQuota(c *config.Member) int64 {
 
 func electionTicks(c *config.Member) int { return int(c.ElectionTimeout / c.HeartbeatInterval) }
 
-func (s *Server) isReady() bool {
+func (s *instance) isReady() bool {
 	select {
 	case <-s.ready:
 		return true
@@ -392,7 +379,7 @@ func (s *Server) isReady() bool {
 
 // serveWhenJoined starts serving clients once the member has joined its cluster, which takes a
 // quorum.
-func (s *Server) serveWhenJoined() {
+func (s *instance) serveWhenJoined() {
 	if !s.awaitJoined() {
 		return
 	}
@@ -420,7 +407,7 @@ func (s *Server) serveWhenJoined() {
 const awaitInterval = 100 * time.Millisecond
 
 // await waits until cond holds for the member's view. It returns false if the server closes first.
-func (s *Server) await(cond func(*statemachine.View) bool) bool {
+func (s *instance) await(cond func(*statemachine.View) bool) bool {
 	for {
 		v := s.driver.View()
 		satisfied := cond(v)
@@ -438,7 +425,7 @@ func (s *Server) await(cond func(*statemachine.View) bool) bool {
 
 // runPeriodically calls fn in the background at each interval, until the server closes. Close does
 // not wait for fn, which may hang on a network file system.
-func (s *Server) runPeriodically(interval time.Duration, fn func()) {
+func (s *instance) runPeriodically(interval time.Duration, fn func()) {
 	go func() {
 		tick := time.NewTicker(interval)
 		defer tick.Stop()
@@ -453,7 +440,7 @@ func (s *Server) runPeriodically(interval time.Duration, fn func()) {
 }
 
 // serve hands the metrics listeners, or all the others, to the API server.
-func (s *Server) serve(t apiserver.Traffic) {
+func (s *instance) serve(t apiserver.Traffic) {
 	for i := range s.listeners {
 		l := &s.listeners[i]
 		if (l.traffic == apiserver.Metrics) != (t == apiserver.Metrics) {
@@ -476,7 +463,7 @@ func (s *Server) serve(t apiserver.Traffic) {
 }
 
 // accept starts accepting connections on l, unless it does already.
-func (s *Server) accept(l *listener) {
+func (s *instance) accept(l *listener) {
 	if l.accepting {
 		return
 	}
@@ -494,7 +481,7 @@ func (s *Server) accept(l *listener) {
 
 // logReady logs that clients are served. The text is etcd's, as programs wait for it. The terminal
 // format adds the URLs.
-func (s *Server) logReady() {
+func (s *instance) logReady() {
 	const ready = "ready to serve client requests"
 	if !logging.IsTerminalFormat(s.log) {
 		s.log.Info(ready)
@@ -507,44 +494,6 @@ func (s *Server) logReady() {
 		}
 	}
 	s.log.Info("serving on "+strings.Join(urls, ", ")+": "+ready, zap.String("data-dir", s.config.DataDir))
-}
-
-// Ready is closed when clients are served.
-func (s *Server) Ready() <-chan struct{} { return s.ready }
-
-// Failed delivers the member's fatal error: its disk failed, its data was lost or changed
-// (membership.ErrBootstrapped, node.ErrDataLost, integrity.ErrDiffers), Config.Follow does not match its
-// cluster (shadow.ErrFollowFlag), or it was removed from its cluster (membership.ErrRemoved). From then on
-// it serves no clients. After core.ErrReopen, close the server and start it again.
-func (s *Server) Failed() <-chan error { return s.driver.Failed() }
-
-// ClientAddr returns the address of the first client listener, with the actual port if the URL has
-// port 0.
-func (s *Server) ClientAddr() net.Addr {
-	for i := range s.listeners {
-		if s.listeners[i].traffic != apiserver.Metrics {
-			return s.listeners[i].Addr()
-		}
-	}
-	return nil
-}
-
-// ClientAddrs returns the addresses of all client listeners.
-func (s *Server) ClientAddrs() (addrs []net.Addr) {
-	for i := range s.listeners {
-		if s.listeners[i].traffic != apiserver.Metrics {
-			addrs = append(addrs, s.listeners[i].Addr())
-		}
-	}
-	return addrs
-}
-
-// HasLargeValues reports whether any values are in value files, or will be soon. The server must be
-// ready.
-func (s *Server) HasLargeValues() bool {
-	v := s.driver.View()
-	defer v.Release()
-	return v.HasLarge()
 }
 
 // formatID formats a member id as etcd does.

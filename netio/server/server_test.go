@@ -54,6 +54,9 @@ func start(t *testing.T, c config.Member) *Server {
 	return s
 }
 
+// instance returns the instance of a server that is not reopening.
+func (s *Server) instance() *instance { return s.current.Load() }
+
 // dial connects etcd's own client.
 func dial(t *testing.T, s *Server) *clientv3.Client {
 	t.Helper()
@@ -132,7 +135,7 @@ func TestServer_ThreeMembers(t *testing.T) {
 	}
 	for i, s := range servers {
 		got, err := dial(t, s).Get(bounded(t), "k", clientv3.WithPrefix())
-		if err != nil || got.Count != 3 || got.Header.MemberId != uint64(s.self) {
+		if err != nil || got.Count != 3 || got.Header.MemberId != uint64(s.instance().self) {
 			t.Errorf("get at member %d: %v, error %v", i, got, err)
 		}
 	}

@@ -211,7 +211,7 @@ func TestServer_AloneWithoutALeader(t *testing.T) {
 
 func TestServer_SaysThatItWasRemoved(t *testing.T) {
 	s := start(t, loopback(t))
-	s.fail(membership.ErrRemoved)
+	s.instance().fail(membership.ErrRemoved)
 	select {
 	case err := <-s.Failed():
 		if !errors.Is(err, membership.ErrRemoved) {
@@ -248,7 +248,7 @@ func TestServer_Metrics(t *testing.T) {
 	if _, err := c.Compact(ctx, 1000); err == nil {
 		t.Error("the future was compacted")
 	}
-	peer := formatID(servers[1].self)
+	peer := formatID(servers[1].instance().self)
 	lines := []string{
 		"etcd_debugging_mvcc_watcher_total 1", "etcd_debugging_mvcc_watch_stream_total 1", "etcd_debugging_mvcc_events_total 3",
 		"etcd_debugging_mvcc_slow_watcher_total 0", "etcd_debugging_mvcc_pending_events_total 0",
@@ -262,9 +262,9 @@ func TestServer_Metrics(t *testing.T) {
 		`etcd_server_request_duration_seconds_count{success="false",type="Compaction"} 1`,
 		`etcd_server_client_requests_total{client_api_version="` + version.APIVersion + `",type="stream"} 1`,
 		`etcd_server_feature_enabled{name="InitialCorruptCheck",stage="ALPHA"} 0`,
-		`etcd_network_known_peers{Local="` + formatID(servers[0].self) + `",Remote="` + formatID(servers[0].self) + `"} 1`,
+		`etcd_network_known_peers{Local="` + formatID(servers[0].instance().self) + `",Remote="` + formatID(servers[0].instance().self) + `"} 1`,
 		"# TYPE etcd_disk_wal_write_bytes_total gauge",
-		`etcd_network_active_peers{Local="` + formatID(servers[0].self) + `",Remote="` + peer + `"} 1`,
+		`etcd_network_active_peers{Local="` + formatID(servers[0].instance().self) + `",Remote="` + peer + `"} 1`,
 	}
 	positive := []string{
 		"etcd_disk_wal_write_duration_seconds_count ", "etcd_disk_backend_commit_duration_seconds_count ",
@@ -296,7 +296,7 @@ func TestServer_Metrics(t *testing.T) {
 		t.Errorf("%d members say that they, as leader, ended one lease", expired)
 	}
 	_ = servers[1].Close(ctx)
-	lost := `etcd_network_disconnected_peers_total{Local="` + formatID(servers[0].self) +
+	lost := `etcd_network_disconnected_peers_total{Local="` + formatID(servers[0].instance().self) +
 		`",Remote="` + peer + `"} `
 	apitest.Until(t, ctx, "the disconnect is counted", func() bool {
 		text := metricsOf(t, servers[0])

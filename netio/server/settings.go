@@ -44,7 +44,7 @@ func BootFlags(c *config.Member) *boot.Flags {
 }
 
 // bootFlags adds the options to BootFlags.
-func (s *Server) bootFlags() *boot.Flags {
+func (s *instance) bootFlags() *boot.Flags {
 	flags := BootFlags(&s.config)
 	flags.RepairCommand = s.options.RepairCommand
 	return flags

@@ -86,24 +86,24 @@ func TestLimit_IsFollowedWhileTheMemberRuns(t *testing.T) {
 
 	limit(500 * mb)
 	await(t, "limit for Go", func() bool { return debug.SetMemoryLimit(-1) == 450*mb })
-	if s.memory.Fits(2 * 400 * mb) {
+	if s.instance().memory.Fits(2 * 400 * mb) {
 		t.Error("an answer of 400 MiB is granted")
 	}
 	debug.SetMemoryLimit(1 << 40) // from here on Go is left alone: this process has more than the member
 
 	limit(4 * mb)
 	await(t, "alarm", func() bool {
-		_, err := client.Put(bounded(t), fmt.Sprint("k", s.driver.Status().Applied), "")
+		_, err := client.Put(bounded(t), fmt.Sprint("k", s.instance().driver.Status().Applied), "")
 		return errors.Is(err, rpctypes.ErrNoSpace)
 	})
 	// Half of the limit is the budget, so a compaction has small values leave the memory.
-	before := s.driver.Status().Memory
+	before := s.instance().driver.Status().Memory
 	if got, err := client.Get(bounded(t), "none"); err != nil {
 		t.Fatal(err)
 	} else if _, err := client.Compact(bounded(t), got.Header.Revision); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "smaller state", func() bool { return s.driver.Status().Memory < before*9/10 })
+	await(t, "smaller state", func() bool { return s.instance().driver.Status().Memory < before*9/10 })
 
 	limit(1024 * mb)
 	await(t, "room again", func() bool {

@@ -18,7 +18,7 @@ const diagnosticsElectionTimeouts = 3
 
 // awaitJoined waits until the member has joined its cluster, and returns false if the server closes
 // first. If no leader appears, it opens the client listeners for diagnostics meanwhile.
-func (s *Server) awaitJoined() bool {
+func (s *instance) awaitJoined() bool {
 	ticker := time.NewTicker(diagnosticsElectionTimeouts * s.config.ElectionTimeout)
 	defer ticker.Stop()
 	for {
@@ -45,7 +45,7 @@ func (s *Server) awaitJoined() bool {
 }
 
 // awaitAuth implements Options.HoldUntilAuth. It returns false if the server closes first.
-func (s *Server) awaitAuth() bool {
+func (s *instance) awaitAuth() bool {
 	if !s.options.HoldUntilAuth {
 		return true
 	}
@@ -62,7 +62,7 @@ func (s *Server) awaitAuth() bool {
 
 // admit implements call.Admitter.Admit. Until the member is ready, it allows only calls that report a
 // status. The admitter still authenticates those.
-func (s *Server) admit(method string) error {
+func (s *instance) admit(method string) error {
 	if s.serving.Load() {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (s *Server) admit(method string) error {
 }
 
 // canAuthenticate reports whether callers may be checked against v, which no quorum has confirmed.
-func (s *Server) canAuthenticate(v *statemachine.View) bool {
+func (s *instance) canAuthenticate(v *statemachine.View) bool {
 	self, _ := v.Member(uint64(s.self))
 	if len(self.ClientURLs) == 0 || v.ClusterVersion() == "" {
 		return false // the member never joined: its state is empty or incomplete

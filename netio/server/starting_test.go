@@ -88,7 +88,7 @@ func (o *outage) fetch(s *Server, path, body, origin string) string {
 	if body != "" {
 		method = http.MethodPost
 	}
-	r, err := http.NewRequestWithContext(o.ctx, method, s.listeners[0].url()+path,
+	r, err := http.NewRequestWithContext(o.ctx, method, s.instance().listeners[0].url()+path,
 		strings.NewReader(body))
 	if err != nil {
 		return err.Error()
@@ -101,7 +101,7 @@ func (o *outage) fetch(s *Server, path, body, origin string) string {
 		return err.Error()
 	}
 	defer response.Body.Close()
-	if !s.serving.Load() && !response.Close {
+	if !s.instance().serving.Load() && !response.Close {
 		return "the connection can be reused"
 	}
 	text, _ := io.ReadAll(response.Body)
@@ -157,7 +157,7 @@ func testOnlyDiagnostics(o *outage, scheme string) {
 		{"/v3/watch", `{"create_request": {"key": "a2V5", "start_revision": 1}}`, "needs quorum"},
 		{"/v3/maintenance/snapshot", "{}", "needs quorum"},
 	} {
-		got := o.fetch(s, r.path, r.body, s.listeners[0].url())
+		got := o.fetch(s, r.path, r.body, s.instance().listeners[0].url())
 		if !strings.Contains(got, r.want) || strings.Contains(got, "a2V5") {
 			o.Errorf("%s: want %q and no key, got %.300s", r.path, r.want, got)
 		}
@@ -170,7 +170,7 @@ func testOnlyDiagnostics(o *outage, scheme string) {
 	if health.GetStatus() != healthpb.HealthCheckResponse_NOT_SERVING {
 		o.Errorf("gRPC health: %v, %v", health, err)
 	}
-	if s.isReady() || len(waiting) > 0 || ordinary.GetState() == connectivity.Ready {
+	if s.instance().isReady() || len(waiting) > 0 || ordinary.GetState() == connectivity.Ready {
 		o.Errorf("looks ready: %d responses, connection %v", len(waiting), ordinary.GetState())
 	}
 
@@ -269,7 +269,7 @@ func TestStarting_HoldsClientsUntilAuthIsEnabled(t *testing.T) {
 	o.must(auth.UserAdd(o.ctx, &pb.AuthUserAddRequest{Name: "root", Password: "pw"}))
 	o.must(auth.UserGrantRole(o.ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}))
 	mustRefuse(diagnostic, inspectpb.ErrStarting)
-	if s.isReady() {
+	if s.instance().isReady() {
 		t.Error("the member is ready without authentication")
 	}
 	o.must(auth.AuthEnable(o.ctx, &pb.AuthEnableRequest{}))

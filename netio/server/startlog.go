@@ -20,14 +20,14 @@ import (
 
 // logVersion logs the data format, which decides whether a rollback is possible. It is known only
 // once the member has replayed its WAL.
-func (s *Server) logVersion() {
+func (s *instance) logVersion() {
 	s.log.Info("member version", zap.String("detcd-version", build.Version),
 		zap.Int("data-format", int(s.driver.Status().Format)),
 		zap.Int("newest-data-format", int(format.Newest)))
 }
 
 // logWebUI logs the URLs of the web UI, if it is enabled.
-func (s *Server) logWebUI() {
+func (s *instance) logWebUI() {
 	if !s.config.UI || !s.config.Gateway {
 		return
 	}

@@ -24,7 +24,7 @@ func firstStartLog(t *testing.T, logFormat string) string {
 	c := loopback(t)
 	c.Logger, c.UI = log, true
 	s := start(t, c)
-	s.await(func(v *statemachine.View) bool { return v.Format() > format.Oldest })
+	s.instance().await(func(v *statemachine.View) bool { return v.Format() > format.Oldest })
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ import (
 func TestClose_KeepsTheLockWhileALaneWorks(t *testing.T) {
 	c := loopback(t)
 	s, begun, goOn := start(t, c), make(chan struct{}), make(chan struct{})
-	s.driver.Lane().Run(func() { close(begun); <-goOn }, func() {})
+	s.instance().driver.Lane().Run(func() { close(begun); <-goOn }, func() {})
 	<-begun
 	_ = s.Close(cancelledContext())
 	if _, err := disk.OpenReadOnly(c.DataDir, ""); !errors.Is(err, disk.ErrLocked) {
@@ -51,7 +51,7 @@ func TestClose_LetsABackupReadItsValues(t *testing.T) {
 		}
 	}
 	apitest.Until(t, ctx, "values are in files", func() bool {
-		v := s.driver.View()
+		v := s.instance().driver.View()
 		defer v.Release()
 		return v.InFile([]byte("150"))
 	})

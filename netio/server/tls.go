@@ -16,7 +16,7 @@ import (
 )
 
 // openTLS checks the TLS settings, and loads the client credentials if a listener needs them.
-func (s *Server) openTLS() (err error) {
+func (s *instance) openTLS() (err error) {
 	c := &s.config
 	if err := CheckRestrictions(c); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (s *Server) openTLS() (err error) {
 
 // warnUnusedTLS warns, as etcd does, that plaintext URLs ignore the TLS settings. The operator may
 // believe that they are secured.
-func (s *Server) warnUnusedTLS(key string, c *config.TLS, urls []url.URL) {
+func (s *instance) warnUnusedTLS(key string, c *config.TLS, urls []url.URL) {
 	for _, u := range urls {
 		if listen.RequiresTLS(u) {
 			continue
@@ -46,7 +46,7 @@ func (s *Server) warnUnusedTLS(key string, c *config.TLS, urls []url.URL) {
 }
 
 // selfSign generates the certificates for auto TLS. They cover the listen and advertised addresses.
-func (s *Server) selfSign() error {
+func (s *instance) selfSign() error {
 	c := &s.config
 	if s.clientTLS != nil {
 		if err := s.clientTLS.SelfSign(filepath.Join(c.DataDir, "fixtures", "client"), hosts(c.ListenClientURLs, c.ListenClientHTTPURLs, c.AdvertiseClientURLs)); err != nil {
@@ -71,14 +71,14 @@ func hosts(urls ...[]url.URL) (hostPorts []string) {
 const revocationInterval = time.Second
 
 // closeRevoked applies the current CRLs to the open client and peer connections.
-func (s *Server) closeRevoked() {
+func (s *instance) closeRevoked() {
 	for _, credentials := range s.credentialsByPort() {
 		credentials.CloseRevoked()
 	}
 }
 
 // certificateExpiries returns when this member's certificates expire, by port name.
-func (s *Server) certificateExpiries() map[string]time.Time {
+func (s *instance) certificateExpiries() map[string]time.Time {
 	expiries := map[string]time.Time{}
 	for portName, credentials := range s.credentialsByPort() {
 		if expiry, ok := credentials.Expires(); ok {
@@ -89,7 +89,7 @@ func (s *Server) certificateExpiries() map[string]time.Time {
 }
 
 // failingReloads reports by port name whether the TLS files fail to reload.
-func (s *Server) failingReloads() map[string]bool {
+func (s *instance) failingReloads() map[string]bool {
 	failing := map[string]bool{}
 	for portName, credentials := range s.credentialsByPort() {
 		failing[portName] = credentials.ReloadFails()
@@ -98,7 +98,7 @@ func (s *Server) failingReloads() map[string]bool {
 }
 
 // credentialsByPort omits the ports without credentials.
-func (s *Server) credentialsByPort() map[string]*tls.Credentials {
+func (s *instance) credentialsByPort() map[string]*tls.Credentials {
 	all := map[string]*tls.Credentials{"peer": s.sockets.tls, "client": s.clientTLS}
 	maps.DeleteFunc(all, func(_ string, c *tls.Credentials) bool { return c == nil })
 	return all

@@ -108,7 +108,7 @@ func Listen(urls []string, credentials *tls.Credentials, options listen.Options)
 
 func (a address) listen(options listen.Options) (net.Listener, error) {
 	if a.network == "unix" {
-		return listen.UnixSocket(a.address)
+		return listen.Open(url.URL{Scheme: "unix", Path: a.address}, options)
 	}
 	return listen.Open(url.URL{Scheme: "http", Host: a.address}, options)
 }

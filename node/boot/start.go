@@ -50,15 +50,6 @@ type Flags struct {
 	Resolve func(hostPort string) (string, error)
 }
 
-// ForRestart returns the flags for a restart within the process, such as after core.ErrReopen.
-// cmd/detcd and the simulator both use it.
-//
-// They are the operator's flags, unchanged. Only the data directory records that a setting has
-// acted, and a start without the setting counts as the operator's request to rearm it.
-func (f Flags) ForRestart() Flags {
-	return f
-}
-
 // FileSystem is the file system of the member's host.
 type FileSystem interface {
 	datadir.Files

@@ -205,11 +205,11 @@ func (o observer) Failed(err error) {
 
 var markForcedRestart = mark.Staged("a member with --force-new-cluster restarts within its process")
 
-// restartInProcess starts the member again as cmd/detcd does: at once, and without the operator.
+// restartInProcess starts the member again as netio/server does: at once, and without the operator.
 func (p *Process) restartInProcess(s *Replica) {
 	if s.StartPlanned {
 		return // a fault keeps it down
 	}
 	markForcedRestart.HitIf(p.start.ForceNewCluster)
-	s.beginStart(!s.Cluster.Healed, p.start.ForRestart(), nil)
+	s.beginStart(!s.Cluster.Healed, p.start.Flags, nil)
 }

@@ -1,7 +1,7 @@
 // Package embed runs a detcd member inside a Go program, such as one that bundles its own store, or
 // a test that needs etcd.
 //
-//	m, err := embed.Start(ctx, embed.Config{})
+//	m, err := embed.Start(ctx, embed.Config{Dir: "/var/lib/program"})
 //	...
 //	defer m.Close()
 //	m.Client().Put(ctx, "greeting", "hello")
@@ -31,20 +31,21 @@ import (
 	"github.com/detcd/detcd/netio/server"
 )
 
-// Config configures a member. The zero Config is a single-member cluster that is reachable only
-// in-process, and whose data Close deletes.
+// Config configures a member. It needs either Dir or Temporary. By default the member is a cluster
+// of one, and is reachable only in-process.
 type Config struct {
 	// Dir holds the data, and is created if missing. The data directory is Dir/detcd, unless only
-	// Dir itself has a member, such as a restored one or etcd's. If empty, a temporary directory is
-	// used, in memory if possible, and Close removes it.
+	// Dir itself has a member, such as a restored one or etcd's.
 	Dir string
+	// Temporary keeps the data in a new directory in os.TempDir, which Close deletes.
+	Temporary bool
 	// ClientURLs are the URLs to serve other programs on, such as http://127.0.0.1:2379. With port
 	// 0 the system chooses a port: see Endpoints.
 	ClientURLs []string
-	// Listeners are additional client listeners. The member serves and closes them.
+	// Listeners are additional client listeners. Close closes them, as does a failed Start.
 	Listeners []net.Listener
-	// Logger receives the server log. If nil, the log is discarded, and warnings about ignored data
-	// and failing backups go to the standard logger.
+	// Logger receives the server log. If nil, the log is discarded, and warnings about failing
+	// backups go to the standard logger.
 	Logger *zap.Logger
 	// Adjust, unless nil, is called last, and may change any setting: cluster members, TLS, quotas,
 	// backups, or a cluster to follow. config.Member documents the settings.
@@ -77,37 +78,13 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 			err = errors.Join(err, m.Close())
 		}
 	}()
-	if c.Dir == "" {
-		c.Dir, err = makeTempDir()
-		if err != nil {
-			return nil, err
-		}
-		m.tempDir = c.Dir
-	}
 	inProcess := bufconn.Listen(connBufferBytes)
-	cfg := config.Default()
-	dataDir, hidesData := disk.EmbeddedDir(c.Dir)
-	cfg.DataDir = dataDir
-	cfg.Logger = c.Logger
-	cfg.ListenPeerURLs = nil
-	cfg.ListenClientURLs = nil
-	for _, text := range c.ClientURLs {
-		u, err := url.Parse(text)
-		if err != nil {
-			return nil, err
+	cfg, err := m.configure(c, inProcess)
+	if err != nil {
+		for _, l := range c.Listeners {
+			_ = l.Close()
 		}
-		cfg.ListenClientURLs = append(cfg.ListenClientURLs, *u)
-	}
-	if len(c.ClientURLs) > 0 {
-		cfg.AdvertiseClientURLs = cfg.ListenClientURLs
-	}
-	cfg.ClientListeners = append([]net.Listener{inProcess}, c.Listeners...)
-	if c.Adjust != nil {
-		c.Adjust(&cfg)
-	}
-	if hidesData && cfg.DataDir == dataDir {
-		warn(cfg.Logger, fmt.Sprintf("ignoring the member in %[1]s, as %[2]s has one too. To use "+
-			"it, stop this member and move %[2]s away", c.Dir, dataDir))
+		return nil, err
 	}
 	silent := cfg.Logger == nil
 	if silent && cfg.BackupTo != "" {
@@ -140,15 +117,48 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 	return m, err
 }
 
-// memoryDir is Linux's in-memory file system.
-const memoryDir = "/dev/shm"
-
-// makeTempDir creates a temporary data directory, in memory if possible.
-func makeTempDir() (string, error) {
-	if dir, err := os.MkdirTemp(memoryDir, "detcd-"); err == nil {
-		return dir, nil
+// configure returns the member's settings. It creates the temporary directory, if c asks for one.
+func (m *Member) configure(c Config, inProcess net.Listener) (cfg config.Member, err error) {
+	switch {
+	case c.Dir != "" && c.Temporary:
+		return cfg, errors.New("embed: Config has both Dir and Temporary: set only Dir to keep " +
+			"the data, or only Temporary to have Close delete it")
+	case c.Temporary:
+		m.tempDir, err = os.MkdirTemp("", "detcd-")
+		if err != nil {
+			return cfg, err
+		}
+		c.Dir = m.tempDir
+	case c.Dir == "":
+		return cfg, errors.New("embed: Config.Dir is empty: set it to the directory for the " +
+			"data, or set Temporary to have Close delete the data")
 	}
-	return os.MkdirTemp("", "detcd-")
+	cfg = config.Default()
+	dataDir, hidesData := disk.EmbeddedDir(c.Dir)
+	cfg.DataDir = dataDir
+	cfg.Logger = c.Logger
+	cfg.ListenPeerURLs = nil
+	cfg.ListenClientURLs = nil
+	for _, text := range c.ClientURLs {
+		u, err := url.Parse(text)
+		if err != nil {
+			return cfg, err
+		}
+		cfg.ListenClientURLs = append(cfg.ListenClientURLs, *u)
+	}
+	if len(c.ClientURLs) > 0 {
+		cfg.AdvertiseClientURLs = cfg.ListenClientURLs
+	}
+	cfg.ClientListeners = append([]net.Listener{inProcess}, c.Listeners...)
+	if c.Adjust != nil {
+		c.Adjust(&cfg)
+	}
+	if hidesData && cfg.DataDir == dataDir {
+		return cfg, fmt.Errorf("embed: %[1]s and %[2]s both hold a member, as after a restore "+
+			"into the first. To use the first, move %[2]s away. To use the second, set "+
+			"Config.Dir to it", c.Dir, dataDir)
+	}
+	return cfg, nil
 }
 
 // Client returns an in-process client for the whole API. Member.Close closes it.
@@ -168,7 +178,7 @@ func (m *Member) Endpoints() (endpoints []string) {
 // A client's watches retry, as for any member that is down.
 func (m *Member) Failed() <-chan error { return m.server.Failed() }
 
-// Close stops the member. All acknowledged writes are kept, unless Config.Dir was empty. It also
+// Close stops the member. All acknowledged writes are kept, unless they are Temporary. It also
 // returns an error if the backup bucket rejects the member, but not if it is only unavailable.
 func (m *Member) Close() error {
 	var errs []error

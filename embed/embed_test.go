@@ -34,7 +34,7 @@ func start(t *testing.T, c Config) *Member {
 	return m
 }
 
-// A member with a directory finds its data again; one without leaves nothing.
+// A member with a directory finds its data again; a temporary one leaves nothing.
 func TestMember_KeepsItsDataWhereItHasADirectory(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, Config{Dir: dir})
@@ -48,7 +48,10 @@ func TestMember_KeepsItsDataWhereItHasADirectory(t *testing.T) {
 	if got, err := m.Client().Get(t.Context(), "k"); err != nil || got.Count != 1 {
 		t.Fatalf("%v, %v", got, err)
 	}
-	without := start(t, Config{})
+	without := start(t, Config{Temporary: true})
+	if filepath.Dir(without.tempDir) != os.TempDir() {
+		t.Errorf("the data is in %s, want it in %s", without.tempDir, os.TempDir())
+	}
 	if _, err := os.Stat(without.tempDir); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +69,7 @@ func TestMember_ServesListenersOfTheCaller(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := start(t, Config{Listeners: []net.Listener{l}})
+	m := start(t, Config{Temporary: true, Listeners: []net.Listener{l}})
 	c, err := clientv3.New(clientv3.Config{Endpoints: m.Endpoints()})
 	if err != nil {
 		t.Fatal(err)
@@ -85,9 +88,37 @@ func TestMember_ServesListenersOfTheCaller(t *testing.T) {
 
 // A start that can't be says why, and leaves nothing.
 func TestStart_SaysWhatIsWrong(t *testing.T) {
-	if m, err := Start(t.Context(), Config{ClientURLs: []string{"https://127.0.0.1:0"}}); err == nil {
-		_ = m.Close()
-		t.Error("it starts with TLS and no certificate")
+	dir, temp := t.TempDir(), t.TempDir()
+	t.Setenv("TMPDIR", temp)
+	for want, c := range map[string]Config{
+		"Config.Dir is empty":    {},
+		"both Dir and Temporary": {Dir: dir, Temporary: true},
+		"TLS key/cert":           {Temporary: true, ClientURLs: []string{"https://127.0.0.1:0"}},
+		"expected IP":            {Temporary: true, ClientURLs: []string{"http://:2379"}},
+	} {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		must(t, err)
+		c.Listeners = []net.Listener{l}
+		wantRefusal(t, c, want)
+		if l.Close() == nil {
+			t.Errorf("%s: the listener is still open", want)
+		}
+	}
+	for _, dir := range []string{dir, temp} {
+		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("it leaves %v, error %v", left, err)
+		}
+	}
+}
+
+func wantRefusal(t *testing.T, c Config, want string) {
+	t.Helper()
+	m, err := Start(t.Context(), c)
+	if err == nil {
+		must(t, m.Close())
+	}
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got error %v, want %q", err, want)
 	}
 }
 
@@ -100,7 +131,7 @@ func must(t *testing.T, errs ...error) {
 
 // asServer opens dir as `detcd --data-dir` does.
 func asServer(dir string) Config {
-	return Config{Adjust: func(c *config.Member) { c.DataDir = dir }}
+	return Config{Dir: dir, Adjust: func(c *config.Member) { c.DataDir = dir }}
 }
 
 // swap runs a member, stores a value, and returns the previous one.
@@ -134,9 +165,11 @@ func TestStart_FindsTheData(t *testing.T) {
 	}
 
 	swap(t, asServer(nested), "inner")
-	got := swap(t, c, "inner")
-	if got != "inner" || !strings.Contains(logged.String(), "move "+nested+" away") {
-		t.Errorf("with two members: got %q, logged %q", got, logged)
+	before := disktest.Tree(t, c.Dir)
+	wantRefusal(t, c, "move "+nested+" away. To use the second, set Config.Dir to it")
+	disktest.SameTree(t, before, disktest.Tree(t, c.Dir))
+	if got := swap(t, Config{Dir: nested}, "inner"); got != "inner" {
+		t.Errorf("with Dir set to the inner member: got %q", got)
 	}
 	if got := swap(t, asServer(c.Dir), "outer"); got != "outer" {
 		t.Errorf("a server beside an embedded member: got %q", got)
@@ -148,7 +181,7 @@ func TestStart_FindsTheData(t *testing.T) {
 	}
 	must(t, os.Rename(nested, nested+".old"))
 	if got := swap(t, c, ""); got != "outer" {
-		t.Errorf("after following the warning: got %q", got)
+		t.Errorf("after moving the inner member: got %q", got)
 	}
 }
 
@@ -190,7 +223,7 @@ func TestStart_IgnoresOtherFiles(t *testing.T) {
 }
 
 func backupTo(url string) Config {
-	return Config{Adjust: func(c *config.Member) { c.BackupTo = url }}
+	return Config{Temporary: true, Adjust: func(c *config.Member) { c.BackupTo = url }}
 }
 
 func eventually(t *testing.T, what string, holds func() bool) {

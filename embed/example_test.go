@@ -15,7 +15,7 @@ import (
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	m, err := embed.Start(ctx, embed.Config{})
+	m, err := embed.Start(ctx, embed.Config{Temporary: true})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -31,11 +31,14 @@ func Example() {
 	// Output: greeting = hello
 }
 
-// A store that outlives the program, and that other programs reach, too.
+// A store that other programs reach too.
 func ExampleStart_forOthers() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	m, err := embed.Start(ctx, embed.Config{ClientURLs: []string{"http://127.0.0.1:0"}}) // with Dir: "/var/lib/program" the data stays
+	m, err := embed.Start(ctx, embed.Config{
+		Temporary:  true, // or Dir: "/var/lib/program", to keep the data
+		ClientURLs: []string{"http://127.0.0.1:0"},
+	})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -46,13 +46,9 @@ func TestStart_RefusesWhatTheFlagsDo(t *testing.T) {
 		},
 	} {
 		dir := t.TempDir()
-		m, err := Start(t.Context(), Config{Dir: dir, Adjust: adjust})
-		if err == nil {
-			must(t, m.Close())
-		}
-		left, _ := os.ReadDir(dir)
-		if err == nil || !strings.Contains(err.Error(), want) || len(left) > 0 {
-			t.Errorf("got error %v and the files %v, want %q and none", err, left, want)
+		wantRefusal(t, Config{Dir: dir, Adjust: adjust}, want)
+		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("%s: it leaves %v, error %v", want, left, err)
 		}
 	}
 }

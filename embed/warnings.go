@@ -12,14 +12,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// warn reports a risk to the data, even if the server log is discarded.
-func warn(logger *zap.Logger, text string) {
-	if logger == nil {
-		log.Print("detcd: ", text)
-		return
-	}
-	logger.Warn(text)
-}
+// warn reports a risk to the data, although the server log is discarded.
+func warn(text string) { log.Print("detcd: ", text) }
 
 // watchBackup warns each time that backups begin to fail. It checks once more when ctx is done.
 func (m *Member) watchBackup(ctx context.Context) {
@@ -32,7 +26,7 @@ func (m *Member) watchBackup(ctx context.Context) {
 		}
 		err := m.server.BackupErr()
 		if err != nil && !failing {
-			warn(nil, "continuous backup is failing: "+err.Error())
+			warn("continuous backup is failing: " + err.Error())
 		}
 		failing = err != nil
 	}
@@ -58,7 +52,7 @@ func (w lastUploadWarning) With([]zapcore.Field) zapcore.Core { return w }
 
 func (lastUploadWarning) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore.CheckedEntry {
 	if strings.Contains(e.Message, "last writes are backed up") {
-		warn(nil, e.Message)
+		warn(e.Message)
 	}
 	return ce
 }

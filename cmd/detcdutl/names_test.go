@@ -17,7 +17,7 @@ func TestNames_AreEscaped(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	const name = "a\x1b[2J\nFORGED"
 	dir, ctx := t.TempDir(), t.Context()
-	m, err := embed.Start(ctx, embed.Config{Adjust: func(c *config.Member) {
+	m, err := embed.Start(ctx, embed.Config{Dir: dir, Adjust: func(c *config.Member) {
 		c.DataDir = dir
 		c.Name = name
 		c.InitialCluster = name + "=" + c.AdvertisePeerURLs[0].String()

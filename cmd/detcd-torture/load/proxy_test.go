@@ -26,7 +26,8 @@ func must[T any](v T, err error) T {
 
 // startMember returns the address of a sound member that only this test uses.
 func startMember(t *testing.T) string {
-	m := must(embed.Start(t.Context(), embed.Config{ClientURLs: []string{"http://127.0.0.1:0"}}))
+	m := must(embed.Start(t.Context(),
+		embed.Config{Temporary: true, ClientURLs: []string{"http://127.0.0.1:0"}}))
 	t.Cleanup(func() { m.Close() })
 	return m.Endpoints()[0]
 }

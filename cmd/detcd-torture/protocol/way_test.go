@@ -23,7 +23,8 @@ func must[T any](v T, err error) T {
 
 // eachKind gives a test a connection of each kind, which has made no call yet.
 func eachKind(t *testing.T, test func(*testing.T, *Conn)) {
-	m := must(embed.Start(t.Context(), embed.Config{ClientURLs: []string{"http://127.0.0.1:0"}}))
+	m := must(embed.Start(t.Context(),
+		embed.Config{Temporary: true, ClientURLs: []string{"http://127.0.0.1:0"}}))
 	defer m.Close()
 	for kind := range WebSocket + 1 {
 		t.Run(kind.String(), func(t *testing.T) {

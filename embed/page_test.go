@@ -2,28 +2,46 @@ package embed_test
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
-// The code in docs/embed.md is that of an example, which go test compiles and runs.
-func TestPage_ShowsAnExampleThatRuns(t *testing.T) {
-	page, err := os.ReadFile("../docs/embed.md")
+// readUnindented returns a file's text without its tabs, as a page may show a function's inside.
+func readUnindented(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	examples, err := os.ReadFile("example_test.go")
-	if err != nil {
-		t.Fatal(err)
+	return strings.ReplaceAll(string(text), "\t", "")
+}
+
+// All Go code of the manual, and of the last release's, is in the module that
+// TestManual_ProgramsRunInAnotherModule (sim/detcdtest) runs.
+func TestPages_ShowCodeThatRuns(t *testing.T) {
+	const module, released = "../internal/e2e/examples", "testdata/manual-0.4.0.txt"
+	sources, _ := filepath.Glob(module + "/*.go") // the patterns are valid
+	nested, _ := filepath.Glob(module + "/*/*.go")
+	pages, _ := filepath.Glob("../docs/*.md")
+	programs := ""
+	for _, source := range append(sources, nested...) {
+		programs += readUnindented(t, source)
 	}
-	blocks := strings.Split(string(page), "```go\n")[1:]
-	if len(blocks) == 0 {
-		t.Error("docs/embed.md has no code")
-	}
-	for _, block := range blocks {
-		code, _, _ := strings.Cut(block, "```")
-		if !strings.Contains(code, "// Output:") || !strings.Contains(string(examples), code) {
-			t.Errorf("docs/embed.md has this, which is no whole example of example_test.go:\n%s", code)
+	found := 0
+	for _, page := range append(pages, "../README.md", released) {
+		text := readUnindented(t, page)
+		if page == released { // the changelog's upgrade step
+			text = strings.ReplaceAll(text, "embed.Config{}", "embed.Config{Temporary: true}")
 		}
+		for _, block := range strings.Split(text, "```go\n")[1:] {
+			found++
+			if code, _, _ := strings.Cut(block, "```"); !strings.Contains(programs, code) {
+				t.Errorf("%s has this, which is in no file of %s:\n%s", page, module, code)
+			}
+		}
+	}
+	if len(pages) == 0 || found == 0 {
+		t.Errorf("found %d blocks of code in %d pages: have they moved?", found, len(pages))
 	}
 }

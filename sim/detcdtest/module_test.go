@@ -12,7 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
 var inModule = flag.Bool("module", false, "test the last commit from another module, which is slow")
@@ -101,6 +103,38 @@ func TestExamples_CatchTheirBugs(t *testing.T) {
 	if !regexp.MustCompile(`(?s)app panics: .*nil pointer.*\(\*Queue\)\.Dequeue`).Match(output) {
 		t.Errorf("Queue.Dequeue does not panic:\n%s", output)
 	}
+}
+
+// The manual's programs use detcd as a dependency. Only its module cache is needed, and its
+// packages are compiled already.
+func TestManual_ProgramsRunInAnotherModule(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
+	suite.DependOnSources(t)
+	root := must(filepath.Abs("../.."))
+	ca := tlstest.NewAuthority(t, "ca")
+	member := ca.Issue("member", nil)
+	m := userModule{dir: t.TempDir(), env: append(os.Environ(),
+		"GOWORK=off", "GOPROXY=off", "GOSUMDB=off",
+		"PEERS="+strings.Join(processtest.Addresses(t, 3), " "),
+		"CERT="+member.CertFile, "KEY="+member.KeyFile, "CA="+ca.File,
+	)}
+	must(0, os.CopyFS(m.dir, os.DirFS(filepath.Join(root, "internal", "e2e", "examples"))))
+	sums := must(os.ReadFile(filepath.Join(root, "go.sum")))
+	must(0, os.WriteFile(filepath.Join(m.dir, "go.sum"), sums, 0o644))
+	m.must(t, "go", "mod", "edit", "-replace=github.com/detcd/detcd="+root)
+	test := func(args ...string) []string {
+		timeout := fmt.Sprint("-timeout=", suite.Timeout())
+		return append([]string{"test", "-mod=mod", "-vet=off", "-count=1", timeout}, args...)
+	}
+
+	// The tutorial begins with a bug, and then corrects it.
+	output, passed := m.run("go", test("./etcdtest", "-run=TestRegister", "-failfast")...)
+	if passed || !strings.Contains(output, "the service is not registered") {
+		t.Errorf("the tutorial's bug is not caught:\n%s", output)
+	}
+	fixed := strings.Replace(m.files()["register.go"], tutorialBug, tutorialFix, 1)
+	must(0, os.WriteFile(filepath.Join(m.dir, "register.go"), []byte(fixed), 0o644))
+	m.must(t, "go", test("./...")...)
 }
 
 func TestModule(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 )
 
+const tutorialBug, tutorialFix = "<-ctx.Done()", "<-session.Done()"
+
 // The tutorial runs as printed in a module that requires an old client, and does not change it.
 func TestModule_Tutorial(t *testing.T) {
 	if !*inModule {
@@ -17,8 +19,7 @@ func TestModule_Tutorial(t *testing.T) {
 	page := string(must(os.ReadFile("../../docs/detcdtest.md")))
 	blocks := regexp.MustCompile("(?s)```(?:go|sh)\n(.*?)```").FindAllStringSubmatch(page, 4)
 	program, setup, test, command := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]
-	const bug, fix = "<-ctx.Done()", "<-session.Done()"
-	if !strings.Contains(page, "Replace `"+bug+"` by `"+fix+"`") {
+	if !strings.Contains(page, "Replace `"+tutorialBug+"` by `"+tutorialFix+"`") {
 		t.Fatal("the page names another fix")
 	}
 	app := userModule{dir: t.TempDir(), env: append(os.Environ(), "GOWORK=off")}
@@ -52,6 +53,6 @@ func TestModule_Tutorial(t *testing.T) {
 	documented := regexp.MustCompile(`run against clientv3 ([\d.]+\d)`).FindStringSubmatch(page)
 	wantClient(tests, documented[1])
 
-	write(app, "register.go", strings.Replace(program, bug, fix, 1))
+	write(app, "register.go", strings.Replace(program, tutorialBug, tutorialFix, 1))
 	tests.must(t, "go", "test")
 }

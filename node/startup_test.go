@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/logentry"
@@ -38,6 +39,7 @@ func TestJoining_IsTriedUntilThereIsAQuorum(t *testing.T) {
 }
 
 func TestJoining_ALearnerClaimsItsVoteUntilItHasIt(t *testing.T) {
+	mark.Named("a repaired member's request for its own promotion fails").Expect(t)
 	c := newCluster(t, 3, nil)
 	l := c.leader().raised()
 	learner := l.addLearner()

@@ -37,8 +37,8 @@ import (
 //	cluster [members=3] [late=(m2,...)] [snapshot=ENTRIES] [catch-up=ENTRIES] [segment=BYTES] [checkpoint=DURATION] [tight]
 //	                        the members start, but for those that are late. Tight disks have no room for more of the log than a member
 //	                        needs itself. With joined=700 a member's turn stays open for a moment after so many of a thousand events, as with a busy one.
-//	                        older=(m1,m2): these read one format version less, or up to reads=VERSION. That may be below 13
-//	                        only with old-data: the members start on directories of detcd 0.1.0.
+//	                        older=(m1,m2): these read one format version less, or up to reads=VERSION.
+//	                        old-data: they start on directories of 0.1.0, as reads below 13 needs.
 //	                        batches=1 bounds the batches that a member has under way, compact-events=1 and compact-pause=1s
 //	                        the steps of a compaction. promote: leaders promote learners. by-hand: members may come and go, and only the script
 //	                        starts them.

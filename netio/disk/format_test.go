@@ -52,7 +52,8 @@ func TestUpgrade_SurvivesACrashAndTheLossOfFORMAT(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			segment := filepath.Join(cmp.Or(how.WALDir, filepath.Join(path, memberName)), "wal", oneSegment)
+			walDir := cmp.Or(how.WALDir, filepath.Join(path, memberName))
+			segment := filepath.Join(walDir, "wal", oneSegment)
 			write(t, segment, "entries")
 			system := &dying{System, 100}
 			d, err := datadir.Open(system, path, how)

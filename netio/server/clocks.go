@@ -17,7 +17,7 @@ const (
 	clockCheckInterval = 30 * time.Second
 	maxClockDrift      = time.Second
 
-	// probePath is the peer endpoint that reports the member's time. Older builds serve it too.
+	// probePath is the peer endpoint that reports the member's time.
 	probePath     = "/raft/probing"
 	probeTimeout  = 5 * time.Second
 	maxProbeBytes = 1 << 10

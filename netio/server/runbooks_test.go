@@ -116,7 +116,8 @@ func TestStart_UpgradesAnOldDirectoryUnlessItIsRefused(t *testing.T) {
 	if _, err := Start(c); err == nil {
 		t.Fatal("it starts with a damaged WAL")
 	}
-	if text, _ := os.ReadFile(filepath.Join(c.DataDir, "FORMAT")); !bytes.Contains(text, []byte("format 1\n")) {
+	text, _ := os.ReadFile(filepath.Join(c.DataDir, "FORMAT"))
+	if !bytes.Contains(text, []byte("format 1\n")) {
 		t.Errorf("after a refused start, FORMAT is %q", text)
 	}
 	flipHeader()

@@ -26,7 +26,7 @@
 // read. needs is the newest one that it may send. If either side cannot read the version that the
 // other needs, neither direction connects, so no member receives data that it cannot read.
 //
-// origin is port.Formats.Origin. Earlier builds send zero, and ignore it.
+// origin is port.Formats.Origin.
 //
 // # Handshake payloads
 //

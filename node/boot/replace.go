@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// ReplacementRequest is a member's request to be replaced. Its encoding has one word a line: "empty"
-// or "history=ID", and then the URLs.
+// ReplacementRequest is a member's request to be replaced. Its encoding has one word a line:
+// "empty" or "history=ID", and then the URLs.
 type ReplacementRequest struct {
 	// URLs are the peer URLs of the new member.
 	URLs []string

@@ -332,7 +332,8 @@ func (b *Bootstrap) Tick() {
 // waitReason describes why the member is waiting, for the warning.
 func (b *Bootstrap) waitReason() string {
 	for _, id := range b.initial() {
-		if resp, ok := b.responses[id]; ok && !resp.Lineage.Initialized && resp.Lineage.Base != b.base {
+		resp, ok := b.responses[id]
+		if ok && !resp.Lineage.Initialized && resp.Lineage.Base != b.base {
 			return fmt.Sprintf("for a quorum of members that were restored from the same backup, "+
 				"as the data of member %x differs from this member's; see "+
 				"docs/backup-restore.md#if-not-all-members-were-restored", uint64(id))

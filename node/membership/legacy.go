@@ -79,7 +79,7 @@ func (a *Admission) admitUnrecorded(from port.MemberID, resp *ProbeResp) {
 	}
 }
 
-var markAdmittedByPair = mark.Rare(
+var markAdmittedByPair = mark.Staged(
 	"the only other voter of a cluster of two admits an uninitialized member")
 
 // isOnlyOtherVoter reports whether this member and the uninitialized one are the only voters. No
@@ -189,7 +189,7 @@ func (ch *Changes) checkInitializedQuorum(c *logentry.MemberChange) error {
 // leader rejects them while the learner lags.
 const promotionRetryTicks = 5
 
-var markPromotionFailed = mark.Rare("a repaired member's request for its own promotion fails")
+var markPromotionFailed = mark.Staged("a repaired member's request for its own promotion fails")
 
 // maybeRequestPromotion requests the promotion of a learner that has replaced a voter, once it
 // serves clients.

@@ -76,7 +76,7 @@ var (
 
 // replace replaces the key that was current at an auth revision. It disables authentication as
 // root, with credentials of that revision. So disabling succeeds only if enabling can, which needs
-// root. It also has no effect if a member of an older build has replaced the key first.
+// root.
 func (k *TokenKeys) replace(revision uint64) {
 	off := &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}
 	on := &pb.InternalRaftRequest{

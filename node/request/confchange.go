@@ -29,7 +29,7 @@ import (
 var (
 	markConfChangeBlocked = mark.New(
 		"a membership change waits for the previous one, or for an entry of the leader's term")
-	markConfChangeAwaitsVoter = mark.Rare(
+	markConfChangeAwaitsVoter = mark.Staged(
 		"a membership change waits for the second of two voters to start")
 	markTransferBeforeRemoval = mark.Rare("a leader transfers leadership before its own removal")
 	markConfChangeRefused     = mark.Rare("Raft rejects a membership change")

@@ -213,7 +213,8 @@ func TestFence_AStoredPhaseProvesNothing(t *testing.T) {
 			}
 			r.want(phase)
 			index, _ := r.machine.Applied()
-			r.machine.Apply(index+1, 2, &logentry.Proposal{Origin: origin(index + 1), Raise: format.Floor}, false)
+			raise := &logentry.Proposal{Origin: origin(index + 1), Raise: format.Floor}
+			r.machine.Apply(index+1, 2, raise, false)
 			r.machine.Publish()
 			r.reelect(true)
 			r.pass(time.Second)

@@ -34,8 +34,7 @@ const (
 	KindLearnerCheck byte = 9
 	// KindLearnerCheckResp is the response to KindLearnerCheck.
 	KindLearnerCheckResp byte = 10
-	// KindCommitHint reports that an entry is committed. It includes the sender's term only between
-	// builds that read format version 13.
+	// KindCommitHint reports that an entry is committed.
 	KindCommitHint byte = 11
 	// KindHash concerns the state hash at an entry.
 	KindHash byte = 12
@@ -45,10 +44,9 @@ const (
 	KindForwardIn byte = 14
 	// KindLastRun reports the receiver's last incarnation that the sender knows.
 	KindLastRun byte = 15
-	// KindAhead tells a follower that it has committed entries which the leader lacks. Builds that
-	// do not know it log a warning.
+	// KindAhead tells a follower that it has committed entries which the leader lacks.
 	KindAhead byte = 16
-	// KindPing measures the round trip between two members that both send health reports.
+	// KindPing measures the round trip between two members.
 	KindPing byte = 17
 )
 

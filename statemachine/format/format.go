@@ -129,8 +129,8 @@ const (
 	Archive   = 1 // node/backup/archive: the content of log segments in a bucket
 
 	// Wire and WireOldest are the newest and oldest peer protocol (frames and message kinds) of
-	// this build. Versions 3 and 4 are encoded alike. The number tells detcd 0.2.0, which is refused,
-	// from a later build that reads the same format versions (links.Handshake.isSupported).
+	// this build. Versions 3 and 4 are encoded alike. The number tells detcd 0.2.0, which is
+	// refused, from a later build that reads the same format versions (package links).
 	Wire       = 4
 	WireOldest = 3
 )

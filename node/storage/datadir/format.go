@@ -93,8 +93,8 @@ func (fsys files) writeFormat(dir string, f formatFile) error {
 	return WriteNote(fsys, filepath.Join(dir, FormatName), f.text())
 }
 
-// Upgrade converts the directory of an earlier build, and durably makes builds before data format 13
-// refuse it. It must succeed before the first file gets a new name, as they would overlook that
+// Upgrade converts the directory of an earlier build, and durably makes builds before data format
+// 13 refuse it. It must succeed before the first file gets a new name, as they would overlook that
 // file. Call it only once the data is known to be usable or about to be replaced, so that a refused
 // start leaves the directory to the build that wrote it.
 func (d *Dir) Upgrade() error {

@@ -54,7 +54,7 @@ import (
 var (
 	// ErrMemory means that the member's data does not fit into memory. Nothing was changed.
 	ErrMemory = capacity.ErrMemory
-	// ErrAuthOptions means that Config.AuthToken is invalid.
+	// ErrAuthOptions means that the setting AuthToken is invalid.
 	ErrAuthOptions = secrets.ErrAuthOptions
 )
 
@@ -120,8 +120,8 @@ func startOnce(ctx context.Context, c config.Member, options Options, pool *list
 	recent := events.NewList()
 	lines := &logging.Lines{Unredacted: recent.Core()}
 	c.Logger = lines.Wrap(c.Logger)
-	s := &instance{config: c, log: c.Logger, metrics: metrics.New(c.WarnApplyDuration), events: recent}
-	s.options = options
+	s := &instance{config: c, options: options, log: c.Logger, events: recent}
+	s.metrics = metrics.New(c.WarnApplyDuration)
 	s.joined = make(chan struct{})
 	s.ready = make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -208,8 +208,8 @@ func startOnce(ctx context.Context, c config.Member, options Options, pool *list
 // prepareStart sets s.startup.
 func (s *instance) prepareStart(ctx context.Context) {
 	s.startup = &boot.Start{
-		Flags: *s.bootFlags(), FileSystem: disk.System, Peers: bootPeers{s, ctx, time.Now()}, Logger: logging.NewPort(s.log),
-		MissingMount: volume.MissingMount,
+		Flags: *s.bootFlags(), FileSystem: disk.System, Peers: bootPeers{s, ctx, time.Now()},
+		Logger: logging.NewPort(s.log), MissingMount: volume.MissingMount,
 		Resources: offline.Resources{
 			Limits:  core.Limits{StoreBytes: s.memory.Budget()},
 			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },

@@ -105,8 +105,8 @@ func TestExamples_CatchTheirBugs(t *testing.T) {
 	}
 }
 
-// The manual's programs use detcd as a dependency. Only its module cache is needed, and its
-// packages are compiled already.
+// The manual's programs use detcd as a dependency. They need no network, and share the module and
+// build caches with this test.
 func TestManual_ProgramsRunInAnotherModule(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	suite.DependOnSources(t)

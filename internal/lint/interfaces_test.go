@@ -20,17 +20,8 @@ var allowedAssertions = map[string][]string{
 	},
 }
 
-// optionalInterfaces are those that remain, by package. Add none.
-var optionalInterfaces = map[string][]string{
-	"node/api/call": {
-		"verdictRecorder", "eventRecorder", "UserObserver", "poller", "Drainable", "Deadliner",
-	},
-	"node/api/frontend": {"call.Deadliner", "Disconnecter", "bufferingTransport"},
-	"node/api/serve":    {"call.Deadliner", "call.UserObserver", "Meter"},
-}
-
 // With an optional method, seeds may take another path than production. A wrapper also hides it.
-func TestInterfaces_TheCoreGainsNoOptionalMethods(t *testing.T) {
+func TestInterfaces_TheCoreHasNoOptionalMethods(t *testing.T) {
 	ours := map[string]bool{} // by directory and name
 	forEachFile(t, func(_, name string, file *ast.File, _ *token.FileSet) {
 		ast.Inspect(file, func(n ast.Node) bool {
@@ -45,11 +36,10 @@ func TestInterfaces_TheCoreGainsNoOptionalMethods(t *testing.T) {
 			return
 		}
 		dir := path.Dir(name)
-		known := slices.Concat(allowedAssertions[dir], optionalInterfaces[dir])
 		for _, asserted := range assertedTypes(file) {
 			text := types.ExprString(asserted)
 			isOurs := isInterfaceLiteral(asserted) || ours[qualify(asserted, dir, file)]
-			if isOurs && !slices.Contains(known, text) {
+			if isOurs && !slices.Contains(allowedAssertions[dir], text) {
 				t.Errorf("%s: no type assertion to %s in %s: make its methods required",
 					fset.Position(asserted.Pos()), text, area)
 			}

@@ -3,6 +3,7 @@ package apiserver
 import (
 	"context"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -67,6 +68,8 @@ func (l *line) Field(name string) string     { return firstValue(l.header, name)
 func (l *line) Ended() error                 { return l.ended }
 func (l *line) Push() (port.Progress, error) { return port.Sent, nil }
 func (l *line) Progress() (int64, bool)      { return 0, true }
+func (l *line) TimeLeft() time.Duration      { return 0 }
+func (l *line) Disconnect(_, _ bool) bool    { return false }
 func (l *line) Flush()                       {}
 func (l *line) Schedule(t frontend.Task)     { l.due <- t }
 func (l *line) Finish(s *status.Status)      { l.over, l.status = true, s }

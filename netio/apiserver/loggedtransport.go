@@ -15,7 +15,7 @@ type loggedTransport struct {
 	logged *requestlog.Call
 }
 
-// Authenticated implements call.UserObserver.
+// Authenticated implements serve.Transport.
 func (l *loggedTransport) Authenticated(user string) { l.logged.Authenticated(user) }
 
 // Receive implements serve.Transport.

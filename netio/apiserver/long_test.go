@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -433,5 +434,6 @@ type emptyRequest struct{ frontend.CallTransport }
 func (*emptyRequest) Receive(proto.Message) (bool, error)     { return true, nil }
 func (*emptyRequest) Request() (_ int64, _ serve.Reservation) { return }
 func (*emptyRequest) Ended() error                            { return nil }
+func (*emptyRequest) TimeLeft() time.Duration                 { return 0 }
 func (*emptyRequest) Flush()                                  {}
 func (*emptyRequest) Finish(error)                            {}

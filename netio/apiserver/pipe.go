@@ -16,7 +16,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/apiserver/web"
-	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/api/serve"
@@ -162,16 +161,17 @@ func (p *pipe) Finish(s *status.Status) {
 	p.cleanup()
 }
 
-// Disconnect implements frontend.Disconnecter. An HTTP/2 connection may carry other calls, so only
-// a full member closes it.
-func (p *pipe) Disconnect() {
-	if p.delivery == nil {
-		return
-	}
-	if !p.delivery.Multiplexed || p.srv.backend.Status().Health.Cause == node.DiskFull {
+// Disconnect implements frontend.ByteStream. An HTTP/2 connection may carry other calls, so only a
+// full member closes it.
+func (p *pipe) Disconnect(_, full bool) (reconnects bool) {
+	if p.delivery != nil && (full || !p.delivery.Multiplexed) {
 		p.delivery.Disconnect()
 	}
+	return false
 }
+
+// TimeLeft implements frontend.ByteStream. A JSON call counts as having no deadline.
+func (*pipe) TimeLeft() time.Duration { return 0 }
 
 // sendRequest queues a request message. An oversized one ends the call, as on a connection.
 func (p *pipe) sendRequest(m any) error {

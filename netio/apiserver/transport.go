@@ -32,8 +32,6 @@ type instrumentedTransport struct {
 	recorded bool
 }
 
-var _ serve.Meter = (*instrumentedTransport)(nil)
-
 // openCall creates the call of a stream. Without a token, the user is the client certificate's
 // common name. As in etcd, that does not authenticate a call of the gateway; it is only logged.
 func (srv *Server) openCall(b frontend.ByteStream, peer *peerInfo, m *methodMetrics) *serve.Call {

@@ -148,10 +148,10 @@ func (rt *callRuntime) failBudget(invariant, format string, args ...any) {
 	rt.clients.Failf(invariant, rt.process.Replica.Name+": "+format, args...)
 }
 
-// Request implements serve.Meter.
+// Request implements serve.Transport.
 func (l *Link) Request() (size int64, reserved serve.Reservation) { return l.front.Request() }
 
-// Progress implements serve.Meter. A message advances only in Push.
+// Progress implements serve.Transport. A message advances only in Push.
 func (l *Link) Progress() (sent int64, blocked bool) { return 0, true }
 
 // isMemoryError reports whether err comes from the budget, and so is independent of the state.

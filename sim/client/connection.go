@@ -143,7 +143,7 @@ func (c *Call) Ended() error {
 	return nil
 }
 
-// TimeLeft implements call.Deadliner.
+// TimeLeft returns the time until the client's timeout.
 func (c *Call) TimeLeft() time.Duration {
 	return max(c.timeout-time.Duration(c.conn.Run.Now()-c.startedAt), 1)
 }

@@ -247,6 +247,10 @@ func (c *http2Conn) Now() port.Instant { return c.to.Host.Clock().Now() }
 func (*http2Conn) Lock()               {}
 func (*http2Conn) Unlock()             {}
 
+func (c *http2Conn) NewProgressMeter() func(int64) int64 {
+	return stateOf(c.process).runtime.NewProgressMeter()
+}
+
 func (c *http2Conn) runTasks() {
 	for i := 0; i < len(c.tasks); i++ {
 		c.tasks[i].Run()

@@ -13,7 +13,6 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 	codec "github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/api/serve"
-	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/cluster"
@@ -35,7 +34,7 @@ type Link struct {
 	wire    *http2Stream // applies flow control; nil without HTTP/2
 
 	// deadline, if not nil, may expire before the member learns that the client has gone.
-	deadline core.Cancellation
+	deadline *Call
 	// clientPresent reports whether the client still wants the call.
 	clientPresent func() bool
 	// Quit makes the client cancel the call. It is nil if the client never does.
@@ -205,13 +204,16 @@ func (l *Link) Ended() error {
 	return nil
 }
 
-// TimeLeft implements call.Deadliner.
+// TimeLeft implements serve.Transport.
 func (l *Link) TimeLeft() time.Duration {
-	if timed, ok := l.deadline.(call.Deadliner); ok {
-		return timed.TimeLeft()
+	if l.deadline != nil {
+		return l.deadline.TimeLeft()
 	}
 	return 0
 }
+
+// Authenticated implements serve.Transport.
+func (l *Link) Authenticated(user string) { l.front.Authenticated(user) }
 
 // Receive implements serve.Transport.
 func (l *Link) Receive(m proto.Message) (bool, error) {
@@ -394,6 +396,9 @@ func (s linkStream) TakeMemory() (reserved serve.Reservation) {
 	}
 	return reserved
 }
+
+// Disconnect leaves the connection open: the client of a Link changes its endpoint by itself.
+func (linkStream) Disconnect(_, _ bool) (reconnects bool) { return false }
 
 // The Link and its owner do the rest themselves.
 

@@ -63,6 +63,10 @@ func (nopRecorder) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 
 func (nopRecorder) PeerNumbers() []*inspectpb.Numbers { return nil }
 
+func (nopRecorder) Verdict(*inspectpb.ActivityResponse) *inspectpb.Verdict { return nil }
+
+func (nopRecorder) AddEvents(*inspectpb.ActivityResponse, bool) {}
+
 func (nopRecorder) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 
 // stackPool is a LIFO serve.Pool.

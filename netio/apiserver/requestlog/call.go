@@ -31,7 +31,7 @@ type record struct {
 	revision, requestBytes, responseBytes int64
 }
 
-// Authenticated implements call.UserObserver.
+// Authenticated records the user of the call's token.
 func (c *Call) Authenticated(user string) { c.tokenUser.Store(&user) }
 
 func (c *Call) user() string {

@@ -16,22 +16,16 @@ type Recorder interface {
 	Activity(seconds int64) (a *inspectpb.ActivityResponse, recent int64)
 	// PeerNumbers returns the numbers of the other members that respond within a second.
 	PeerNumbers() []*inspectpb.Numbers
+	// Verdict sums up the cluster's health, from a response that has Others.
+	Verdict(*inspectpb.ActivityResponse) *inspectpb.Verdict
+	// AddEvents adds the member's events to a response, and those of the others if withOthers is set.
+	AddEvents(a *inspectpb.ActivityResponse, withOthers bool)
 	// Report returns the response to Inspect.Report.
 	Report() *inspectpb.ReportResponse
 }
 
-// verdictRecorder is a Recorder that can also sum up the cluster's health, from a response that has Others.
-type verdictRecorder interface {
-	Verdict(*inspectpb.ActivityResponse) *inspectpb.Verdict
-}
-
 // errNoRecorder is returned by a member without a Recorder.
 var errNoRecorder = status.Error(codes.Unimplemented, "detcd: this member does not record activity")
-
-// eventRecorder is a Recorder that keeps events.
-type eventRecorder interface {
-	AddEvents(a *inspectpb.ActivityResponse, withOthers bool)
-}
 
 // Activity reports a member's activity (Inspect.Activity). It uses local state, so it needs no
 // leader. Any user may call it, like Status, but the response names only keys that the caller may
@@ -62,12 +56,10 @@ var Activity = Unary[*inspectpb.ActivityRequest, *inspectpb.ActivityResponse]{
 		}
 		if r.GetOthers() {
 			a.Others = o.Recorder.PeerNumbers()
-			if j, ok := o.Recorder.(verdictRecorder); ok {
-				a.Verdict = j.Verdict(a)
-			}
+			a.Verdict = o.Recorder.Verdict(a)
 		}
-		if k, ok := o.Recorder.(eventRecorder); ok && r.GetEvents() {
-			k.AddEvents(a, r.GetOthers())
+		if r.GetEvents() {
+			o.Recorder.AddEvents(a, r.GetOthers())
 		}
 		return a, nil
 	},

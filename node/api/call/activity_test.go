@@ -23,6 +23,10 @@ func (r records) Activity(int64) (*inspectpb.ActivityResponse, int64) {
 	return &inspectpb.ActivityResponse{}, r.after
 }
 func (records) PeerNumbers() []*inspectpb.Numbers { return nil }
+
+func (records) Verdict(*inspectpb.ActivityResponse) *inspectpb.Verdict { return nil }
+func (records) AddEvents(*inspectpb.ActivityResponse, bool)            {}
+
 func (records) Report() *inspectpb.ReportResponse { return &inspectpb.ReportResponse{} }
 
 // activity asks the only member of a cluster.

@@ -3,6 +3,7 @@ package call
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -36,8 +37,8 @@ type Caller struct {
 	Retries bool
 	// ClientLibrary is set for a watch stream.
 	ClientLibrary ClientLibrary
-	// Cancellation reports cancellation, as ErrClientGone or ErrClientDeadline. It may be nil.
-	Cancellation core.Cancellation
+	// Context is nil for a call that nothing cancels.
+	Context Context
 	// Pace yields the CPU during a search. If nil, a search never yields.
 	Pace Pace
 	// Copies is how many extra copies of an encoded response the transport holds, if it buffers it
@@ -50,10 +51,18 @@ type Caller struct {
 	authErr error
 }
 
-// UserObserver is an optional interface of Caller.Cancellation. It spares the request log a second
-// verification of each token.
-type UserObserver interface {
-	// Authenticated reports the user to whom a call's token was issued. Any goroutine may call it.
+// Context is what a call knows of its transport and its client. Any goroutine may call it.
+type Context interface {
+	// Cancellation reports ErrClientGone or ErrClientDeadline.
+	core.Cancellation
+	// TimeLeft returns the time until the client's deadline, or 0 if there is none.
+	TimeLeft() time.Duration
+	// Draining returns an error if a Lock or Campaign must not wait for other clients, although its
+	// own still awaits the result. The call then leaves the queue and fails with that error, unless
+	// it gets the lock at once. Its cancel function ends only such a wait.
+	Draining() error
+	// Authenticated reports the user to whom the call's token was issued. It spares the request log
+	// a second verification.
 	Authenticated(user string)
 }
 
@@ -70,10 +79,10 @@ func (c Caller) forNestedCalls() Caller {
 
 // canceledErr returns why the client stopped waiting, or nil.
 func (c *Caller) canceledErr() error {
-	if c.Cancellation == nil {
+	if c.Context == nil {
 		return nil
 	}
-	return c.Cancellation.Ended()
+	return c.Context.Ended()
 }
 
 // Local is the member state that a call can read without waiting. Outside the event loop, any
@@ -210,8 +219,8 @@ func (g *Admitter) authenticate(caller *Caller, member Local, caughtUp bool) err
 		return err
 	}
 	if user != (logentry.Caller{}) {
-		if observer, ok := caller.Cancellation.(UserObserver); ok {
-			observer.Authenticated(user.User)
+		if caller.Context != nil {
+			caller.Context.Authenticated(user.User)
 		}
 		if err := v.Access(user).Known(); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/inspect"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // Effort is the cost class of a piece of work. This package decides it for all calls and
@@ -109,8 +110,10 @@ func estimateSearch[Req interface{ GetPrefix() []byte }](r Req, v *statemachine.
 	return 1 + v.SearchWeight(r.GetPrefix())
 }
 
-// Pace lets a search yield the CPU, and notice that its client has gone.
+// Pace lets a read yield the CPU, and notice that its client has gone.
 type Pace interface {
+	// Poller can suspend or cancel any read other than a search.
+	mvcc.Poller
 	// ContinueFunc returns the function that a search polls for whether to continue. A timeout of 0
 	// means none.
 	ContinueFunc(timeout time.Duration) inspect.ContinueFunc
@@ -123,17 +126,11 @@ func (o *Outcome) continueFunc(timeout time.Duration) inspect.ContinueFunc {
 	return o.pace.ContinueFunc(timeout)
 }
 
-// poller is implemented by a Pace that can also suspend or cancel any other read.
-type poller interface {
-	Continue() bool
-	Holds(bytes int64)
-}
-
 // startPacer makes the call's reads poll its Pace, each time they have done Limits.LongWorkBytes. That
 // includes reads that are not Long, as the estimate ignores deleted keys and past revisions.
 func (p *Pending[Req, Resp]) startPacer() {
-	if poller, ok := p.caller.Pace.(poller); ok {
-		p.pacer.Poller = poller
+	if p.caller.Pace != nil {
+		p.pacer.Poller = p.caller.Pace
 		p.pacer.Interval = cmp.Or(p.admitter.Limits.LongWorkBytes, defaultLongWorkBytes)
 		p.outcome.pacer = &p.pacer
 	}

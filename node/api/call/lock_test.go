@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -161,13 +162,15 @@ func TestLock_ACancelDeletesTheKeyAfterAccessHasLapsed(t *testing.T) {
 // drainable is a client that waits for its result at a member that may drain.
 type drainable struct{ err error }
 
-func (*drainable) Ended() error      { return nil }
-func (d *drainable) Draining() error { return d.err }
+func (*drainable) Ended() error            { return nil }
+func (d *drainable) Draining() error       { return d.err }
+func (*drainable) TimeLeft() time.Duration { return 0 }
+func (*drainable) Authenticated(string)    {}
 
 func TestLock_ADrainEndsOnlyWaits(t *testing.T) {
 	c, drain := newCluster(t, 1), new(drainable)
 	start := func(name string, lease int64) *locking {
-		return lockAs(call.Caller{Cancellation: drain}, c.members[0], name, lease)
+		return lockAs(call.Caller{Context: drain}, c.members[0], name, lease)
 	}
 	for lease := range int64(4) {
 		c.grant(lease+1, 60)

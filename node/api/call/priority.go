@@ -49,7 +49,7 @@ func (p *Pending[Req, Resp]) queuePriority() core.Priority {
 	rank.Local = p.need.Kind == Linearize &&
 		(p.stage != admitted || p.method.scopeOf(p.request) != scopeData)
 	if !p.raisingAlarm { // the client must not cancel the alarm
-		rank.Cancellation = p.caller.Cancellation
+		rank.Cancellation = p.caller.Context
 	}
 	return rank
 }

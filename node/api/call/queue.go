@@ -33,12 +33,12 @@ import (
 // since (takeOver).
 //
 // A contender belongs to the event loop. A stopping member does not end the wait: the call must be
-// drained before that (Drainable), while its key can still be deleted.
+// drained before that (Context.Draining), while its key can still be deleted.
 type contender struct {
 	admitter   *Admitter
 	member     Replica
 	caller     Caller
-	drainable  Drainable // may be nil
+	context    Context // the caller's; may be nil
 	prefix     []byte
 	lease      int64
 	value      []byte
@@ -68,19 +68,11 @@ type contender struct {
 	attemptsLeft int
 }
 
-// Drainable is an optional interface of Caller.Cancellation, for Lock and Campaign.
-type Drainable interface {
-	// Draining returns an error if the call must not wait for other clients, although its own still
-	// awaits the result. The call then leaves the queue and fails with that error, unless it gets
-	// the lock at once. Its cancel function ends only such a wait. Any goroutine may call Draining.
-	Draining() error
-}
-
 func (c *contender) drainErr() error {
-	if c.drainable == nil {
+	if c.context == nil {
 		return nil
 	}
-	return c.drainable.Draining()
+	return c.context.Draining()
 }
 
 // sessionTTL is the TTL, in seconds, of the lease granted to a call without one, as in clientv3.
@@ -92,10 +84,10 @@ const cleanupAttempts = 3
 // start begins the call, on the event loop.
 func (c *contender) start(method string) (cancel func()) {
 	c.attemptsLeft = cleanupAttempts
-	c.drainable, _ = c.caller.Cancellation.(Drainable)
+	c.context = c.caller.Context
 	c.admitter.admit(c.caller, c.member, method, nil, func(caller Caller, err error) {
 		c.caller = caller
-		c.caller.Cancellation = nil // a proposal's outcome is needed to undo it: see cancel
+		c.caller.Context = nil // a proposal's outcome is needed to undo it: see cancel
 		switch {
 		case c.finished: // cancelled while it waited for a leader
 		case err != nil:

@@ -12,12 +12,6 @@ import (
 	"github.com/detcd/detcd/node/health"
 )
 
-// Deadliner is implemented by a Caller's Cancellation that knows the client's deadline.
-type Deadliner interface {
-	// TimeLeft returns the time until the deadline, or 0 if there is none.
-	TimeLeft() time.Duration
-}
-
 var (
 	markRedirected = mark.New("an unhealthy member redirects a call")
 	markRecovered  = mark.Rare("a member recovers while it delays a redirect")
@@ -68,8 +62,8 @@ func (p *Pending[Req, Resp]) digest() uint32 {
 
 // timeLeft returns the time until the client's deadline, or 0.
 func (p *Pending[Req, Resp]) timeLeft() time.Duration {
-	if timed, ok := p.caller.Cancellation.(Deadliner); ok {
-		return timed.TimeLeft()
+	if p.caller.Context != nil {
+		return p.caller.Context.TimeLeft()
 	}
 	return 0
 }

@@ -22,6 +22,7 @@ type ByteStream interface {
 	Field(name string) string
 	Copies() int64
 	Ended() error
+	TimeLeft() time.Duration
 	Receive() (message []byte, ok bool, err error)
 	TakeMemory() serve.Reservation
 	Progress() (sent int64, blocked bool)
@@ -29,10 +30,11 @@ type ByteStream interface {
 	Push() (port.Progress, error)
 	Flush()
 	Schedule(Task)
+	Disconnect(retries, full bool) (reconnects bool)
 	Finish(*status.Status)
 }
 
-// CallTransport implements serve.Transport and serve.Meter on a ByteStream. Metrics, checks and injected errors
+// CallTransport implements serve.Transport on a ByteStream. Metrics, checks and injected errors
 // embed it, and override methods. See Server.Open.
 type CallTransport struct {
 	Call serve.Call
@@ -60,7 +62,7 @@ type CallTransport struct {
 	cameBack bool
 }
 
-// Request implements serve.Meter.
+// Request implements serve.Transport.
 func (l *CallTransport) Request() (size int64, reserved serve.Reservation) {
 	return int64(l.requestBytes), l.stream.TakeMemory()
 }
@@ -133,14 +135,6 @@ func (l *CallTransport) Finish(err error) {
 	l.stream.Finish(StatusOf(err))
 }
 
-// TimeLeft implements call.Deadliner.
-func (l *CallTransport) TimeLeft() time.Duration {
-	if timed, ok := l.stream.(call.Deadliner); ok {
-		return timed.TimeLeft()
-	}
-	return 0
-}
-
 // StatusOf converts an error to a gRPC status. Nil is success.
 func StatusOf(err error) *status.Status {
 	if s, ok := status.FromError(err); ok {
@@ -149,7 +143,7 @@ func StatusOf(err error) *status.Status {
 	return status.FromContextError(err)
 }
 
-// The rest of serve.Transport and serve.Meter.
+// The rest of serve.Transport.
 
 func (l *CallTransport) Progress() (sent int64, blocked bool) { return l.stream.Progress() }
 func (l *CallTransport) Ended() error                         { return l.stream.Ended() }
@@ -158,3 +152,5 @@ func (l *CallTransport) Schedule(c *serve.Call)               { l.stream.Schedul
 func (*CallTransport) Awaits(call.Need)                       {}
 func (*CallTransport) Resumed(uint64)                         {}
 func (*CallTransport) Decided(*call.Outcome, error)           {}
+func (l *CallTransport) TimeLeft() time.Duration              { return l.stream.TimeLeft() }
+func (*CallTransport) Authenticated(string)                   {}

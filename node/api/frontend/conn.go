@@ -27,12 +27,9 @@ type Transport interface {
 	// Schedule schedules a task, which runs without the lock and is followed by a flush. The caller may
 	// hold any connection's lock. Urgent tasks should run first.
 	Schedule(t Task, urgent bool)
-}
-
-// bufferingTransport is a Transport whose output can take long to reach the client.
-type bufferingTransport interface {
 	// NewProgressMeter returns a function that adds the delivered bytes to one stream's
-	// http2.Conn.Progress. Both are called under the lock.
+	// http2.Conn.Progress, as output can take long to reach the client. Both are called under the
+	// lock.
 	NewProgressMeter() func(buffered int64) int64
 }
 

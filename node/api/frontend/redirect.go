@@ -46,10 +46,14 @@ func (s *Server) redirect(l *CallTransport) {
 	})
 }
 
-// Disconnecter is a ByteStream that can close its connection.
-type Disconnecter interface {
-	// Disconnect is called before Finish, for a call that has had no effect.
-	Disconnect()
+// Disconnect sends away the client of a call that has had no effect, and is called before Finish.
+// retries is set if the client is clientv3, and full if the member's disk is. It reports whether
+// the client will open a new gRPC connection.
+func (s *Stream) Disconnect(retries, full bool) (reconnects bool) {
+	// gRPC itself retries a refused call once. clientv3 does more for ErrNotProposable.
+	s.refused = !retries
+	// A stuck member keeps the connection: it still serves renewals and serializable reads.
+	return full && s.conn.goAway(0)
 }
 
 // goAwayInterval bounds the rate of handshakes that redirects cause, as during quorum loss.
@@ -61,18 +65,10 @@ func (s *Server) moveClient(l *CallTransport) {
 	h := s.Member.Status().Health
 	stream, isGRPC := l.stream.(*Stream)
 	full := h.Cause == node.DiskFull
-	sheds := full || h.Stuck && !l.retries
 	switch {
-	case sheds && isGRPC:
-		// gRPC itself retries a refused call once. clientv3 does more for ErrNotProposable.
-		stream.refused = !l.retries
-		// A stuck member keeps the connection: it still serves renewals and serializable reads.
-		if full && stream.conn.goAway(0) {
+	case full || h.Stuck && !l.retries:
+		if l.stream.Disconnect(l.retries, full) {
 			s.expectReconnect(l.address)
-		}
-	case sheds:
-		if d, ok := l.stream.(Disconnecter); ok {
-			d.Disconnect()
 		}
 	case h.Wait != 0 && isGRPC && l.retries:
 		now := s.Host.Now()

@@ -55,7 +55,7 @@ type Stream struct {
 	headerSet bool
 	// index is the position in Conn.streams.
 	index int
-	// meter is nil until a response has had to wait: see bufferingTransport.
+	// meter is nil until a response has had to wait: see Transport.NewProgressMeter.
 	meter func(buffered int64) int64
 }
 
@@ -117,7 +117,7 @@ func (s *Stream) Ended() error {
 	return nil
 }
 
-// TimeLeft implements call.Deadliner.
+// TimeLeft returns the time until the client's deadline, or 0 if there is none.
 func (s *Stream) TimeLeft() time.Duration {
 	if s.deadline == 0 {
 		return 0
@@ -175,14 +175,10 @@ func (s *Stream) Progress() (sent int64, blocked bool) {
 	if s.request == nil {
 		return s.sent, true
 	}
-	sent = s.conn.Progress(s.request.Stream)
-	if transport, ok := s.conn.transport.(bufferingTransport); ok {
-		if s.meter == nil {
-			s.meter = transport.NewProgressMeter()
-		}
-		sent = s.meter(sent)
+	if s.meter == nil {
+		s.meter = s.conn.transport.NewProgressMeter()
 	}
-	return sent, true
+	return s.meter(s.conn.Progress(s.request.Stream)), true
 }
 
 func (s *Stream) dequeue() (msg inboundMessage, ok bool, _ error) {

@@ -19,6 +19,8 @@ func (*manual) Unlock()                 {}
 func (*manual) Flush()                  {}
 func (*manual) Schedule(t Task, _ bool) { t.Run() }
 
+func (*manual) NewProgressMeter() func(int64) int64 { return nil }
+
 func (*manual) After(time.Duration, func()) (stop func()) { return func() {} }
 
 // On a slow link, a stream may get no frame for long while its connection is busy.

@@ -8,13 +8,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// TimeLeft implements call.Deadliner.
-func (c *Call) TimeLeft() time.Duration {
-	if timed, ok := c.link.(call.Deadliner); ok {
-		return timed.TimeLeft()
-	}
-	return 0
-}
+// TimeLeft implements call.Context.
+func (c *Call) TimeLeft() time.Duration { return c.link.TimeLeft() }
 
 // redirect is a call that an unhealthy member has redirected.
 type redirect struct{ at, deadline port.Instant }

@@ -112,7 +112,7 @@ func (c *Call) Drain(err error) {
 	c.Wake()
 }
 
-// Draining implements call.Drainable.
+// Draining implements call.Context.
 func (c *Call) Draining() error {
 	if e := c.ending.Load(); e != nil && c.Ended() == nil {
 		return e.err
@@ -128,12 +128,8 @@ func (c *Call) Ended() error {
 	return c.link.Ended()
 }
 
-// Authenticated implements call.UserObserver, for a transport that does.
-func (c *Call) Authenticated(user string) {
-	if observer, ok := c.link.(call.UserObserver); ok {
-		observer.Authenticated(user)
-	}
-}
+// Authenticated implements call.Context.
+func (c *Call) Authenticated(user string) { c.link.Authenticated(user) }
 
 // Writes reports whether the call has reached its proposal. Only the call's runner may use it.
 func (c *Call) Writes() bool { return c.isWrite }

@@ -98,6 +98,10 @@ func (c *client) Push() (port.Progress, error) {
 	return port.Sent, nil
 }
 
+func (c *client) TimeLeft() time.Duration                          { return 0 }
+func (c *client) Authenticated(string)                             {}
+func (c *client) Request() (_ int64, _ Reservation)                { return }
+func (c *client) Progress() (sent int64, blocked bool)             { return 0, true }
 func (c *client) Send(any) error                                   { return nil }
 func (c *client) SendWatchResponses([]watch.Response) (int, error) { panic("no watch") }
 func (c *client) Flush()                                           {}

@@ -19,17 +19,6 @@ var ErrStalled = status.Error(codes.Unavailable, "detcd: the client stopped read
 var ErrResponseDropped = status.Error(codes.DataLoss, "detcd: the write was applied, do not "+
 	"retry it; the client stopped reading its response while other writes were waiting for memory")
 
-// Meter is implemented by a Transport to support a Budget. Without it, a request counts as empty,
-// and a stalled response as making no progress.
-type Meter interface {
-	// Request returns the size of the last received message, and hands over the transport's
-	// reservation for it.
-	Request() (size int64, reserved Reservation)
-	// Progress returns how many bytes the client has taken. blocked is false if a stalled Push
-	// waits for something other than the client.
-	Progress() (sent int64, blocked bool)
-}
-
 // callMemory holds a call's reservations. Call.finish releases all of them.
 type callMemory struct {
 	// response may be awaited, or granted and not used yet.
@@ -143,13 +132,9 @@ func (c *Call) Evict() {
 // size, or callMemory.decoded, has changed.
 func (c *Call) chargeRequest(priority bool) error {
 	b, m := c.runtime.Budget, &c.memory
-	var size int64
-	if meter, ok := c.link.(Meter); ok {
-		var reserved Reservation
-		size, reserved = meter.Request()
-		if reserved.budget != nil {
-			m.request = reserved
-		}
+	size, reserved := c.link.Request()
+	if reserved.budget != nil {
+		m.request = reserved
 	}
 	if b == nil {
 		return nil
@@ -306,10 +291,7 @@ func (c *Call) stall() {
 		m.parkUpload()
 		return
 	}
-	sent, blocked := int64(0), true
-	if meter, ok := c.link.(Meter); ok {
-		sent, blocked = meter.Progress()
-	}
+	sent, blocked := c.link.Progress()
 	if c.hasEffect && (!c.isWrite || !blocked) {
 		m.parkUpload()
 		m.response.park()

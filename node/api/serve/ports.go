@@ -49,9 +49,15 @@ type Transport interface {
 	// Cancellation reports call.ErrClientGone or call.ErrClientDeadline. Any goroutine may call it,
 	// even after the call has finished.
 	core.Cancellation
+	// TimeLeft and Authenticated are those of call.Context.
+	TimeLeft() time.Duration
+	Authenticated(user string)
 	// Receive reads the client's next message into m, and reports whether there was one. After the
 	// last message it returns io.EOF.
 	Receive(m proto.Message) (received bool, err error)
+	// Request returns the size of the last received message, and hands over the transport's
+	// reservation for it.
+	Request() (size int64, reserved Reservation)
 	// Send accepts the next response, once the previous one is sent: a proto.Message, a
 	// call.RangeResponse or a *call.Chunk. The call leaves it unchanged until it is sent.
 	Send(response any) error
@@ -60,6 +66,9 @@ type Transport interface {
 	SendWatchResponses([]watch.Response) (taken int, err error)
 	// Push moves a bounded piece of the response towards the client.
 	Push() (port.Progress, error)
+	// Progress returns how many bytes the client has taken. blocked is false if a stalled Push
+	// waits for something other than the client.
+	Progress() (sent int64, blocked bool)
 	// Flush writes out the data that an offloaded call has pushed. After Schedule, the transport
 	// flushes by itself.
 	Flush()

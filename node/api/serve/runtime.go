@@ -120,7 +120,7 @@ func (m *Method) newJob() job {
 // Open initializes c as a call of m. It may then be woken, but does not run before Begin.
 func (ca *Runtime) Open(c *Call, m *Method, caller call.Caller, link Transport) {
 	c.runtime, c.link, c.job, c.caller = ca, link, m.newJob(), caller
-	c.caller.Cancellation, c.caller.Pace, c.client = c, (*callPace)(c), caller.Client()
+	c.caller.Context, c.caller.Pace, c.client = c, (*callPace)(c), caller.Client()
 	c.jobPool = m.JobPool
 	c.waits = c.waitsBuf[:0]
 	c.wakeups.Store(1)

@@ -113,3 +113,8 @@ func (h *Host) Attach(r *watch.WatchedRange, from int64) {
 
 // Detach implements watch.Port.
 func (h *Host) Detach(r *watch.WatchedRange) { h.InTurn(func() { h.Watch().Detach(r) }) }
+
+// NewProgressMeter implements frontend.Transport. No simulated kernel buffers output.
+func (*Host) NewProgressMeter() func(int64) int64 {
+	return func(buffered int64) int64 { return buffered }
+}

@@ -24,11 +24,12 @@ var method = &frontend.Method{Path: "/test.Test/One", SingleRequest: true}
 // idle is a frontend.Transport without time or concurrency.
 type idle struct{}
 
-func (idle) Now() port.Instant            { return 1 }
-func (idle) Lock()                        {}
-func (idle) Unlock()                      {}
-func (idle) Flush()                       {}
-func (idle) Schedule(frontend.Task, bool) {}
+func (idle) Now() port.Instant                   { return 1 }
+func (idle) Lock()                               {}
+func (idle) Unlock()                             {}
+func (idle) NewProgressMeter() func(int64) int64 { return nil }
+func (idle) Flush()                              {}
+func (idle) Schedule(frontend.Task, bool)        {}
 
 // server serves all paths by one method. Its calls return each message, and end with an error at
 // one that begins with an x. A client stream ends with another.

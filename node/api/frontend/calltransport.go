@@ -103,7 +103,7 @@ func (l *CallTransport) SendWatchResponses(responses []watch.Response) (taken in
 		l.watch = new(watchEncoder)
 	}
 	s := l.server.Member.Status()
-	h := Header{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
+	h := responseHeader{Cluster: s.ClusterID, Member: uint64(s.ID), Term: s.ShownTerm()}
 	if !l.buffered && len(responses) > 1 {
 		if data, n := l.watch.encodeSmall(l.server.Codec, h, responses); n > 0 {
 			return n, l.send(framedMessages(data))

@@ -22,7 +22,7 @@ func TestCodec_WatchResponseIsWhatAClientReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	encoder := &watchEncoder{}
-	encoded := encoder.Encode(Header{Cluster: 1, Member: 2, Term: 3}, &watch.Response{Revision: 500, Events: events})
+	encoded := encoder.Encode(responseHeader{Cluster: 1, Member: 2, Term: 3}, &watch.Response{Revision: 500, Events: events})
 	read := &pb.WatchResponse{}
 	if err := proto.Unmarshal(encoded.data.Materialize(), read); err != nil {
 		t.Fatal(err)

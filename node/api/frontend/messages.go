@@ -92,22 +92,22 @@ func nilIfEmpty(b []byte) []byte {
 	return b
 }
 
-// Header holds the fields of a ResponseHeader.
-type Header struct {
+// responseHeader holds the fields of a ResponseHeader.
+type responseHeader struct {
 	Cluster, Member, Term uint64
 	Revision              int64
 }
 
 // headerOf converts a ResponseHeader.
-func headerOf(h *pb.ResponseHeader) Header {
-	return Header{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
+func headerOf(h *pb.ResponseHeader) responseHeader {
+	return responseHeader{Cluster: h.GetClusterId(), Member: h.GetMemberId(), Term: h.GetRaftTerm(), Revision: h.GetRevision()}
 }
 
 // maxHeaderLen bounds an encoded header with its tag and length.
 const maxHeaderLen = 2 + 4*(1+10)
 
 // append appends the header as field 1 of a response.
-func (h Header) append(dst []byte) []byte {
+func (h responseHeader) append(dst []byte) []byte {
 	dst = pbfield.BeginMessage(dst, 1, 0)
 	start := len(dst)
 	dst = h.appendFields(dst)
@@ -117,7 +117,7 @@ func (h Header) append(dst []byte) []byte {
 }
 
 // appendFields appends the header as a message of its own.
-func (h Header) appendFields(dst []byte) []byte {
+func (h responseHeader) appendFields(dst []byte) []byte {
 	dst = pbfield.AppendInt(dst, 1, int64(h.Cluster))
 	dst = pbfield.AppendInt(dst, 2, int64(h.Member))
 	dst = pbfield.AppendInt(dst, 3, h.Revision)
@@ -125,7 +125,7 @@ func (h Header) appendFields(dst []byte) []byte {
 }
 
 // encodeRange encodes a RangeResponse around the state machine's pre-encoded key-values.
-func encodeRange(h Header, r *mvcc.RangeResult) *encoded {
+func encodeRange(h responseHeader, r *mvcc.RangeResult) *encoded {
 	if r.Packed() || hasManySmallKVs(r) {
 		return (&lazyRange{before: h.append(nil), result: r, after: appendRangeEnd(nil, r)}).encoded()
 	}
@@ -159,7 +159,7 @@ func encodePooled(size int, write func([]byte) []byte) *encoded {
 	return &encoded{data: mem.BufferSlice{mem.NewBuffer(buf, pool)}}
 }
 
-func appendRange(b []byte, h Header, r *mvcc.RangeResult) []byte {
+func appendRange(b []byte, h responseHeader, r *mvcc.RangeResult) []byte {
 	return appendRangeEnd(r.AppendKVs(h.append(b)), r)
 }
 

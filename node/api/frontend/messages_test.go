@@ -128,7 +128,7 @@ func TestCodec_RenewsAsTheLibraryDoes(t *testing.T) {
 		}
 		answer := &pb.LeaseKeepAliveResponse{ID: number("id"), TTL: number("ttl")}
 		if rapid.Bool().Draw(t, "with header") {
-			answer.Header = Header{rapid.Uint64().Draw(t, "cluster"), rapid.Uint64().Draw(t, "member"), rapid.Uint64().Draw(t, "term"), number("revision")}.message()
+			answer.Header = responseHeader{rapid.Uint64().Draw(t, "cluster"), rapid.Uint64().Draw(t, "member"), rapid.Uint64().Draw(t, "term"), number("revision")}.message()
 		}
 		data, err := c.Marshal(answer)
 		if err != nil {
@@ -150,7 +150,7 @@ func pieces(t *rapid.T, data []byte) mem.BufferSlice {
 func TestCodec_WritesPutsAsTheLibraryDoes(t *testing.T) {
 	c := newCodec()
 	rapid.Check(t, func(t *rapid.T) {
-		want := &pb.PutResponse{Header: Header{rapid.Uint64().Draw(t, "cluster"), rapid.Uint64().Draw(t, "member"), rapid.Uint64().Draw(t, "term"), rapid.Int64().Draw(t, "revision")}.message()}
+		want := &pb.PutResponse{Header: responseHeader{rapid.Uint64().Draw(t, "cluster"), rapid.Uint64().Draw(t, "member"), rapid.Uint64().Draw(t, "term"), rapid.Int64().Draw(t, "revision")}.message()}
 		if rapid.Bool().Draw(t, "previous") {
 			want.PrevKv = &mvccpb.KeyValue{Key: someBytes.Draw(t, "key"), Value: someBytes.Draw(t, "value"), ModRevision: rapid.Int64().Draw(t, "mod")}
 		}
@@ -186,7 +186,7 @@ func TestCodec_WritesTransactionsAsTheLibraryDoes(t *testing.T) {
 	c := newCodec()
 	header := rapid.Custom(func(t *rapid.T) *pb.ResponseHeader {
 		n := rapid.SliceOfN(rapid.Uint64(), 4, 4).Draw(t, "numbers")
-		return Header{n[0], n[1], n[2], int64(n[3])}.message()
+		return responseHeader{n[0], n[1], n[2], int64(n[3])}.message()
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		want := &pb.TxnResponse{Header: header.Draw(t, "header"), Succeeded: rapid.Bool().Draw(t, "ok")}
@@ -230,7 +230,7 @@ func TestEncodeRange_IsTheMessage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h := Header{1 << 63, 2, 3, v.Revision()}
+		h := responseHeader{1 << 63, 2, 3, v.Revision()}
 		want := result.Response()
 		want.Header = h.message()
 		got := &pb.RangeResponse{}
@@ -265,6 +265,6 @@ func FuzzDecode(f *testing.F) {
 }
 
 // message is the header as the library encodes it.
-func (h Header) message() *pb.ResponseHeader {
+func (h responseHeader) message() *pb.ResponseHeader {
 	return &pb.ResponseHeader{ClusterId: h.Cluster, MemberId: h.Member, Revision: h.Revision, RaftTerm: h.Term}
 }

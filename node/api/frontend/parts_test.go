@@ -35,7 +35,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%d of %d", c.keys, c.valueBytes), func(t *testing.T) {
 			result := rangeOf(t, c.keys, c.valueBytes, c.keysOnly)
-			h := Header{1, 2, 3, 4}
+			h := responseHeader{1, 2, 3, 4}
 			want := result.Response()
 			want.Header = h.message()
 			e := encodeRange(h, result)
@@ -72,7 +72,7 @@ func TestEncodeRange_InParts(t *testing.T) {
 func TestEncodeRange_MakesALongListAsItIsSent(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	for _, keysOnly := range []bool{false, true} {
-		result, h := rangeOf(t, 250_000, 10, keysOnly), Header{1, 2, 3, 4}
+		result, h := rangeOf(t, 250_000, 10, keysOnly), responseHeader{1, 2, 3, 4}
 		want := appendRange(nil, h, result)
 		size, next := newCodec().Chunked(encodeRange(h, result))
 		if next == nil || size != len(want) {
@@ -112,7 +112,7 @@ func TestAnswers_TakeNoMoreMemoryThanTheyCountFor(t *testing.T) {
 	for _, size := range []int{20_000, 33_000, 60_000, 200_000} {
 		kv := &mvccpb.KeyValue{Value: make([]byte, size)}
 		for name, answer := range map[string]any{
-			"a range":  encodeRange(Header{}, rangeOf(t, size/1000, 1000, false)),
+			"a range":  encodeRange(responseHeader{}, rangeOf(t, size/1000, 1000, false)),
 			"a put":    &pb.PutResponse{PrevKv: kv},
 			"a delete": &pb.DeleteRangeResponse{PrevKvs: []*mvccpb.KeyValue{kv}},
 		} {

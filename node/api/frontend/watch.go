@@ -12,7 +12,7 @@ import (
 type watchEncoder struct {
 	// header is the encoding of cachedHeader.
 	header       []byte
-	cachedHeader Header
+	cachedHeader responseHeader
 	// message is the last response. Its parts are prefix and events.
 	message        encoded
 	parts          [2]mem.Buffer
@@ -21,7 +21,7 @@ type watchEncoder struct {
 
 // Encode encodes a WatchResponse. The next call overwrites the result, so the sender must have
 // copied it by then. detcd's gRPC server does; grpc-go's would not.
-func (e *watchEncoder) Encode(h Header, r *watch.Response) *encoded {
+func (e *watchEncoder) Encode(h responseHeader, r *watch.Response) *encoded {
 	withoutEvents := *r
 	withoutEvents.Events = nil
 	e.prefix = withoutEvents.Append(mark.Recycle(e.prefix), e.headerAt(h, r.Revision))
@@ -33,7 +33,7 @@ func (e *watchEncoder) Encode(h Header, r *watch.Response) *encoded {
 	return &e.message
 }
 
-func (e *watchEncoder) headerAt(h Header, revision int64) []byte {
+func (e *watchEncoder) headerAt(h responseHeader, revision int64) []byte {
 	h.Revision = revision
 	if h != e.cachedHeader {
 		e.header = h.appendFields(mark.Recycle(e.header))
@@ -46,7 +46,7 @@ func (e *watchEncoder) headerAt(h Header, revision int64) []byte {
 const maxResponseOverhead = maxHeaderLen + 48
 
 // encodeSmall encodes the first n responses with their prefixes: as many as fit in one chunk.
-func (e *watchEncoder) encodeSmall(c *Codec, h Header, responses []watch.Response) (_ mem.BufferSlice, n int) {
+func (e *watchEncoder) encodeSmall(c *Codec, h responseHeader, responses []watch.Response) (_ mem.BufferSlice, n int) {
 	size := 0
 	for ; n < len(responses) && responses[n].Large == nil; n++ {
 		responseSize := maxResponseOverhead + len(responses[n].Events) + len(responses[n].CancelReason)

@@ -14,7 +14,7 @@ import (
 
 // What goes over the wire is the message that the response stands for.
 func TestWatchEncoder_WritesWhatTheResponseSays(t *testing.T) {
-	h := Header{Cluster: 1 << 63, Member: 2, Term: 3}
+	h := responseHeader{Cluster: 1 << 63, Member: 2, Term: 3}
 	events, err := proto.Marshal(&pb.WatchResponse{Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{}}, {Kv: &mvccpb.KeyValue{}}}})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestWatchEncoder_WritesWhatTheResponseSays(t *testing.T) {
 // Small responses that are encoded together are the messages that each would be by itself.
 func TestWatchEncoder_SmallResponsesGoTogether(t *testing.T) {
 	const most = 1<<64 - 1
-	h := Header{Cluster: most, Member: most, Term: most}
+	h := responseHeader{Cluster: most, Member: most, Term: most}
 	var out []watch.Response
 	for i := range int64(1000) {
 		out = append(out, watch.Response{WatchID: -1, Revision: 1<<62 + i/3, Created: true, Canceled: true, Fragment: true,

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
@@ -119,6 +120,7 @@ func TestUninitialized_AWipedMemberThatIsForgottenIsLetIn(t *testing.T) {
 // the uninitialized member. An older one would not do: the uninitialized member may have
 // acknowledged entries after it, and forgotten them.
 func TestAdmission_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
+	mark.Named("an admission entry is proposed again for a new process or in a new term").Expect(t)
 	c := newSeats(t, 5, format12)
 	for _, s := range c.members[:4] {
 		s.open()
@@ -178,4 +180,22 @@ func TestMembership_ARemovalLeavesAMajorityThatHasBegun(t *testing.T) {
 	c.testMember(5).open()
 	l.changed(logentry.Remove, 3)
 	l.apply(put("a", 0))
+}
+
+// The same at a follower that has not heard of the member to remove, which counts as uninitialized.
+func TestMembership_ALaggingMemberRefusesThatRemovalToo(t *testing.T) {
+	c := newSeats(t, 5, format12)
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == 3 && to == 2 }
+	for _, s := range c.members[:3] {
+		s.open()
+	}
+	c.elect(1)
+	follower := c.testMember(2)
+	if follower.member.admission.HasStarted(3) {
+		t.Fatal("it has heard of the member")
+	}
+	o := follower.change(logentry.Remove, 3)
+	if c.until("it is answered", o.come); !errors.Is(o.err, statemachine.ErrNotEnoughStarted) {
+		t.Errorf("the removal is answered %v", o.err)
+	}
 }

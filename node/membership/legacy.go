@@ -113,7 +113,7 @@ type admissionEntry struct {
 
 var (
 	markAdmissionFailed   = mark.Rare("a leader's admission entry fails, or its term ends first")
-	markAdmissionRepeated = mark.Rare(
+	markAdmissionRepeated = mark.Staged(
 		"an admission entry is proposed again for a new process or in a new term")
 )
 

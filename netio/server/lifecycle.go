@@ -60,8 +60,9 @@ func StartWithin(ctx context.Context, c config.Member, options Options) (*Server
 		_ = s.sockets.Close()
 		return nil, err
 	}
-	for _, l := range s.current.Load().listeners {
-		if l.traffic != apiserver.Metrics {
+	listeners := s.current.Load().listeners
+	for i := range listeners { // a copy would race with instance.accept
+		if l := &listeners[i]; l.traffic != apiserver.Metrics {
 			s.clientAddrs = append(s.clientAddrs, l.Addr())
 		}
 	}

@@ -41,7 +41,8 @@ func Check(c *config.Member) error {
 	case "", "denials", "writes", "all":
 		return nil
 	}
-	return fmt.Errorf("--request-log is %q: use denials, writes, all or off", c.RequestLog)
+	return fmt.Errorf("--request-log is %q: use denials, writes or all, or leave it unset",
+		c.RequestLog)
 }
 
 // Begin returns the record of a new call. user is the name in its certificate, if any. The log must

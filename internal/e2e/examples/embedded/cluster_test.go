@@ -15,7 +15,7 @@ import (
 	"github.com/detcd/detcd/netio/config"
 )
 
-// startMember returns once a quorum runs. peers has the host:port of each member, by name.
+// startMember returns once a quorum runs. peers has the IP:port of each member, by name.
 func startMember(ctx context.Context, name, dir string, peers map[string]string,
 	tls config.TLS, bucket string) (*embed.Member, error) {
 	var cluster []string

@@ -115,6 +115,9 @@ func (s *Server) awaitHalt(ctx context.Context) error {
 func (s *Server) reopen(ctx context.Context) error {
 	s.config.Logger.Warn("restarting the member, as the snapshot that it has received does not " +
 		"fit into memory alongside its old state")
+	if s.current.Load().isReady() {
+		s.options.HoldUntilAuth = false // the caller has done its part, and root may have undone it
+	}
 	s.sockets.Reclaim()
 	closing, cancel := context.WithTimeout(ctx, StopTimeout(&s.config))
 	defer cancel()

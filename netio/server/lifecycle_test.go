@@ -31,21 +31,23 @@ func askToReopen(t *testing.T, s *Server) {
 	})
 }
 
+func dialInProcess(t *testing.T, l *bufconn.Listener) *clientv3.Client {
+	t.Helper()
+	connect := func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }
+	client, err := clientv3.New(clientv3.Config{
+		Endpoints:   []string{"http://embedded"},
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(connect)},
+	})
+	noError(t, err)
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
 func TestReopen_KeepsListenersClientsAndFailed(t *testing.T) {
 	c, inProcess := loopback(t), bufconn.Listen(64<<10)
 	c.ClientListeners = []net.Listener{inProcess}
 	s := start(t, c)
-	dialInProcess := func(ctx context.Context, _ string) (net.Conn, error) {
-		return inProcess.DialContext(ctx)
-	}
-	client, err := clientv3.New(clientv3.Config{
-		Endpoints:   []string{"http://embedded"},
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dialInProcess)},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := dialInProcess(t, inProcess)
 	failed := s.Failed()
 	events := client.Watch(bounded(t), "", clientv3.WithPrefix(), clientv3.WithRev(1))
 	for _, key := range []string{"a", "b", "c"} {
@@ -117,4 +119,28 @@ func TestReopen_DoesNotRearmForceNewCluster(t *testing.T) {
 	if err != nil || len(list.Members) != 2 {
 		t.Errorf("got %v and the error %v, want two members", list, err)
 	}
+}
+
+// The caller enables authentication only once, so a second hold would never end.
+func TestReopen_ServesAfterAuthWasDisabled(t *testing.T) {
+	c, inProcess, ctx := loopback(t), bufconn.Listen(64<<10), bounded(t)
+	c.ClientListeners = []net.Listener{inProcess}
+	s, err := StartWithin(ctx, c, Options{ExpectsAuth: true, HoldUntilAuth: true})
+	noError(t, err)
+	defer stop(t, s)
+	client := dialInProcess(t, inProcess)
+	_, userErr := client.UserAdd(ctx, "root", "pw")
+	_, roleErr := client.UserGrantRole(ctx, "root", "root")
+	_, enableErr := client.AuthEnable(ctx)
+	noError(t, errors.Join(userErr, roleErr, enableErr))
+	root, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{s.ClientAddr().String()}, Username: "root", Password: "pw",
+	})
+	noError(t, err)
+	defer root.Close()
+	await(t, "readiness", s.instance().isReady)
+	_, err = root.AuthDisable(ctx)
+	noError(t, err)
+	askToReopen(t, s)
+	putKey(t, s, "key")
 }

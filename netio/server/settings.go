@@ -16,8 +16,8 @@ type Options struct {
 	// ExpectsAuth means that the caller enables authentication once the member is ready. Until
 	// then the member does not report its status to anonymous clients.
 	ExpectsAuth bool
-	// HoldUntilAuth delays readiness until authentication is enabled. Meanwhile only the in-process
-	// (bufconn) ClientListeners are served, through which the caller enables it.
+	// HoldUntilAuth delays the first readiness until authentication is enabled. Meanwhile only the
+	// in-process (bufconn) ClientListeners are served, through which the caller enables it.
 	HoldUntilAuth bool
 	// RepairCommand is the command to advise when only RepairFromPeers helps: this member's command
 	// line with that flag. It is empty if unknown.

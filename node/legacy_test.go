@@ -8,6 +8,7 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
@@ -133,6 +134,9 @@ func TestAdmission_ByAnEntryThatWasCommittedAfterTheQuestion(t *testing.T) {
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		if a, err := membership.DecodeProbeResp(payload); to == 5 && wire.Kind(payload) == wire.KindProbeResp && err == nil && a.AdmittedAt != 0 {
 			admitted = append(admitted, a.AdmittedAt)
+			if !a.Lineage.Initialized || a.Lineage.Verdict != identity.Unrecorded {
+				t.Errorf("the member would ignore an admission with the lineage %+v", a.Lineage)
+			}
 		}
 		// All but one follower get no entries: the leader and that one are no majority.
 		return !appends && from == 1 && to != 2 && isAppend(payload)

@@ -28,7 +28,8 @@ type Recovery struct {
 }
 
 // Recover makes the data in an open directory the start of a new cluster, and keeps the old data
-// there. After an error, either nothing has changed, or the next datadir.Open finishes the work.
+// there. After an error, either the data is unchanged, or the next datadir.Open finishes the work.
+// The directory of an earlier build may have been converted (datadir.Dir.Upgrade).
 func Recover(m FileSystem, dir *datadir.Dir, opts Recovery) (result offline.Recovered, err error) {
 	data := Data(m, dir.Path(), opts.WALDir, dir.LogPath(), dir.SnapshotPath(), opts.Logger)
 	data.Resources = opts.Resources

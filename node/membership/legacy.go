@@ -28,6 +28,9 @@ import (
 //   - A restored cluster is kept apart by its range of terms, its era.
 //   - A member whose repair began before that format is a learner, and requests its own promotion.
 
+// unrecordedLineage returns the lineage of a response to which these rules apply.
+func unrecordedLineage() Lineage { return Lineage{Initialized: true, Verdict: identity.Unrecorded} }
+
 // receiveLegacy handles the response of a peer to which the old rules apply.
 func (b *Bootstrap) receiveLegacy(from port.MemberID, resp ProbeResp) {
 	switch {
@@ -145,6 +148,7 @@ func (a *Admission) admitByEntry(id port.MemberID, life uint64) uint64 {
 			entry.index = applied.Index
 			resp := ProbeResp{
 				RunID:        life,
+				Lineage:      unrecordedLineage(),
 				Bootstrapped: true,
 				Term:         entry.term,
 				AdmittedAt:   entry.index,

@@ -143,6 +143,10 @@ func DecodeProbeResp(b []byte) (ProbeResp, error) {
 		Term:         binary.LittleEndian.Uint64(b[10:]),
 		AdmittedAt:   binary.LittleEndian.Uint64(b[18:]),
 	}
+	if len(b) == probeRespBytes { // 0.3.0 and 0.4.0 omit the lineage after an admission entry
+		r.Lineage = unrecordedLineage()
+		return r, nil
+	}
 	var err error
 	r.Lineage, err = decodeLineage(b[probeRespBytes:])
 	return r, err

@@ -48,6 +48,15 @@ func TestProbeMessages_CarryTheLineage(t *testing.T) {
 	}
 }
 
+// 0.3.0 and 0.4.0 send no lineage with the news that an admission entry is applied.
+func TestProbeResp_WithoutALineageFollowsTheOldRules(t *testing.T) {
+	sent := ProbeResp{RunID: 1, Bootstrapped: true, Term: 2, AdmittedAt: 3}
+	got, err := DecodeProbeResp(sent.Encode()[:probeRespBytes])
+	if a := got.answer(1); err != nil || !a.Initialized || !a.Legacy || got.AdmittedAt != 3 {
+		t.Errorf("it is read as %+v, %v", got, err)
+	}
+}
+
 func FuzzProbeMessages(f *testing.F) {
 	f.Add(Probe{RunID: 1}.Encode())
 	f.Add(ProbeResp{RunID: 1, Known: true, Bootstrapped: true, Term: 2, AdmittedAt: 3}.Encode())
@@ -58,8 +67,8 @@ func FuzzProbeMessages(f *testing.F) {
 			t.Errorf("% x is read as %+v", b, q)
 		}
 		a, err := DecodeProbeResp(b)
-		if err == nil && b[0] == wire.KindProbeResp && b[9] < 4 && b[probeRespBytes] < 2 &&
-			string(a.Encode()) != string(b) {
+		if err == nil && b[0] == wire.KindProbeResp && b[9] < 4 && len(b) > probeRespBytes &&
+			b[probeRespBytes] < 2 && string(a.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, a)
 		}
 	})

@@ -6,7 +6,7 @@ BIN := bin
 # compiler only collects less garbage, which saves time and changes no output.
 export GOFLAGS := $(strip $(shell $(GO) env GOFLAGS) '-toolexec=env GOGC=400')
 
-# Binaries for users have no cgo, which costs a member CPU time (see cmd/detcd/slack). Nor have they
+# Binaries for users have no cgo, which costs a member CPU time (see cmd/detcd/timerslack). Nor have they
 # gRPC's trace pages, which detcd never serves, and which cost 4 MB of memory.
 COMMIT  ?= $(shell git describe --always --dirty --abbrev=7 --exclude='*' 2>/dev/null)
 LDFLAGS := -w -X github.com/detcd/detcd/internal/build.commit=$(COMMIT)

@@ -244,7 +244,7 @@ func TestUploader_AFullBackupIsDatedAfterItsLastWrite(t *testing.T) {
 	c, l := newBackupCluster(t, 1)
 	c.run(time.Second)
 	written := l.Date()
-	l.member.ports.Calendar = stoppedClock(written)
+	l.member.ports.WallClock = stoppedClock(written)
 	l.uploadsFullBackups(1)
 	if base := c.survey().FullBackup; base.UnixMs != written.UnixMilli()+1 {
 		t.Errorf("a write at %v is in a full backup of %v", written, base.Time())

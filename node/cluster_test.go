@@ -156,7 +156,7 @@ func (s *testMember) config() core.Config {
 
 func (s *testMember) ports() Ports {
 	return Ports{
-		Clock: s.host.Clock(), Calendar: s, Network: s, Logger: s, Observer: s,
+		Clock: s.host.Clock(), WallClock: s, Network: s, Logger: s, Observer: s,
 		WALDisk: picky{s.disk, s}, SnapshotDisk: picky{s.disk, s},
 		WALLane: s.lanes[0], SnapshotLane: s.lanes[1], WatermarkLane: s.lanes[2],
 		HistoryLane: s.lanes[3], ScrubLane: s.lanes[4], ValueLane: s.lanes[5],

@@ -17,7 +17,7 @@ func (c *cluster) Bucket() port.Bucket      { return c.bucket }
 func (c *cluster) SetAway(away bool)        { c.bucket.Faults.Away = away }
 func (s *testMember) Ships()                { s.awaitUploaded() }
 func (s *testMember) Overwrites(times int)  { s.overwrites(times) }
-func (s *testMember) Skew(by time.Duration) { s.member.ports.Calendar = skewedBy{s, by} }
+func (s *testMember) Skew(by time.Duration) { s.member.ports.WallClock = skewedBy{s, by} }
 func (s *testMember) EndsNoBase()           { s.member.ports.Backup.Bucket = baseless{s.c.bucket} }
 func (s *testMember) EndsBases()            { s.member.ports.Backup.Bucket = s.c.bucket }
 
@@ -25,11 +25,11 @@ func (s *testMember) EndsBases()            { s.member.ports.Backup.Bucket = s.c
 func (s *testMember) Strays() { s.member.machine.SkipRevisions(1) }
 
 type skewedBy struct {
-	port.Calendar
+	port.WallClock
 	by time.Duration
 }
 
-func (s skewedBy) Date() time.Time { return s.Calendar.Date().Add(s.by) }
+func (s skewedBy) Date() time.Time { return s.WallClock.Date().Add(s.by) }
 
 type baseless struct{ port.Bucket }
 

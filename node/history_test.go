@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Date implements port.Calendar.
+// Date implements port.WallClock.
 func (s *testMember) Date() time.Time { return time.Unix(3600, int64(s.c.now())) }
 
 // pastConfig has a snapshot every few entries, and small segments.

@@ -65,9 +65,9 @@ type Ports struct {
 	// Scratch creates a temporary file, which is deleted on Close. Offline tools spill values to
 	// it. Nil: values stay in memory.
 	Scratch func() (port.File, error)
-	// Calendar timestamps key versions and, with Config.RetainLog, applied entries. Nil: no times
+	// WallClock timestamps key versions and, with Config.RetainLog, applied entries. Nil: no times
 	// are recorded, and nothing is removed by age.
-	Calendar port.Calendar
+	WallClock port.WallClock
 	// Backup, if set, enables continuous backup while this member leads (package backup).
 	Backup *backup.Config
 	// Follow, if set, makes an empty cluster the shadow of another (package shadow).

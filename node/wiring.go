@@ -57,7 +57,7 @@ func (m *Member) splitPorts() {
 		request: request.Ports{
 			Network:   p.Network,
 			ValueLane: p.ValueLane,
-			Calendar:  p.Calendar,
+			WallClock: p.WallClock,
 			TraceRead: p.TraceRead,
 		},
 		peer: peer.Ports{Network: p.Network},
@@ -68,7 +68,7 @@ func (m *Member) splitPorts() {
 			SnapshotLane:        p.SnapshotLane,
 			WatermarkLane:       p.WatermarkLane,
 			HistoryLane:         p.HistoryLane,
-			Calendar:            p.Calendar,
+			WallClock:           p.WallClock,
 			FreeMemory:          p.FreeMemory,
 			Compacted:           p.Compacted,
 			CheckSnapshotMemory: p.CheckSnapshotMemory,
@@ -89,8 +89,8 @@ func (m *Member) splitPorts() {
 		},
 		lease:  lease.Ports{Network: p.Network},
 		quota:  quota.Ports{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
-		backup: backup.Ports{Backup: p.Backup, Calendar: p.Calendar},
-		shadow: shadow.Ports{Follow: p.Follow, Calendar: p.Calendar, TokenKey: p.TokenKey},
+		backup: backup.Ports{Backup: p.Backup, WallClock: p.WallClock},
+		shadow: shadow.Ports{Follow: p.Follow, WallClock: p.WallClock, TokenKey: p.TokenKey},
 	}
 }
 

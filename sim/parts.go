@@ -7,7 +7,7 @@ import (
 
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check/liveness"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
@@ -109,7 +109,7 @@ var bucketChecks = []Part{recoveryPart("shipped", CheckPart, scenario.RestoreFro
 var bucketDamage = []Part{weightedPart(1, "damaged bucket", FaultPart, scenario.DamagesBucket)}
 
 // rehearsals end the focused runs of some kinds. They work on a copy of a member's files.
-var rehearsals = []Part{{Name: string(verdict.Rehearsal), Kind: CheckPart, Later: true,
+var rehearsals = []Part{{Name: string(skips.Rehearsal), Kind: CheckPart, Later: true,
 	do: func(r *run) { rehearsal.Play(r.Checks) }}}
 
 // lastParts end the focused runs of each kind.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/report/counts"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -75,11 +75,11 @@ func (t *Totals) Add(r Result) {
 
 // Verdicts lists each check with the number of its verdicts and skips.
 func (t *Totals) Verdicts() (all []string) {
-	for _, f := range verdict.Reported(&t.Counts) {
-		verdicts, skips := t.Counts.Verdicts[string(f.Check)], t.Counts.Skips[string(f.Check)]
-		text := fmt.Sprintf("%s %d", verdict.Term(string(f.Check)), verdicts)
-		if skips > 0 {
-			text += fmt.Sprintf(" (%d%%; %d skipped)", 100*verdicts/(verdicts+skips), skips)
+	for _, f := range skips.Reported(&t.Counts) {
+		verdicts, skipped := t.Counts.Verdicts[string(f.Check)], t.Counts.Skips[string(f.Check)]
+		text := fmt.Sprintf("%s %d", skips.Term(string(f.Check)), verdicts)
+		if skipped > 0 {
+			text += fmt.Sprintf(" (%d%%; %d skipped)", 100*verdicts/(verdicts+skipped), skipped)
 		}
 		all = append(all, text)
 	}
@@ -88,7 +88,7 @@ func (t *Totals) Verdicts() (all []string) {
 
 // Exemptions lists those that applied, each with its number of runs; or all, with their reasons.
 func (t *Totals) Exemptions(reasons bool) (all []string) {
-	for _, e := range verdict.Exemptions {
+	for _, e := range skips.Exemptions {
 		if runs := t.Counts.Exemptions[e.Name]; reasons {
 			all = append(all, fmt.Sprintf("%s %d: %s", e.Name, runs, e.Reason))
 		} else if runs > 0 {
@@ -104,7 +104,7 @@ func (t *Totals) MissedFloors() []string { return t.MissedFloorsOf("") }
 // MissedFloorsOf describes the checks that gave too few verdicts in runs of one kind, and the
 // exemptions that applied too often. It needs 500 runs or more.
 func (t *Totals) MissedFloorsOf(kind string) []string {
-	return verdict.Missed(kind, &t.Counts, t.Runs-t.Failed)
+	return skips.Missed(kind, &t.Counts, t.Runs-t.Failed)
 }
 
 // FirstDifference compares two traces, ignoring comments. It returns the number of the first

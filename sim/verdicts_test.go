@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/report/counts"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
@@ -17,9 +17,9 @@ import (
 func TestAllowedExits_AreExemptions(t *testing.T) {
 	defer func(was io.Reader) { rand.Reader = was }(rand.Reader)
 	for _, e := range scenario.New(setup.Draw(1, nil), nil, false).AllowedExits {
-		named := func(x verdict.Exemption) bool { return x.Name == e.Exemption }
-		if !slices.ContainsFunc(verdict.Exemptions, named) {
-			t.Errorf("sim/check/verdict lacks the exemption %q", e.Exemption)
+		named := func(x skips.Exemption) bool { return x.Name == e.Exemption }
+		if !slices.ContainsFunc(skips.Exemptions, named) {
+			t.Errorf("sim/check/skips lacks the exemption %q", e.Exemption)
 		}
 	}
 }
@@ -28,12 +28,12 @@ func TestAllowedExits_AreExemptions(t *testing.T) {
 func TestCeilings_LimitAllButTheExemptionsOfTheSetup(t *testing.T) {
 	const runs = 1000
 	for _, kind := range []string{"", setup.KindDisk} {
-		for _, e := range verdict.Exemptions {
+		for _, e := range skips.Exemptions {
 			var n counts.Counts
 			n.Exemptions.Add(e.Name, runs-runs/20)
-			missed := strings.Join(verdict.Missed(kind, &n, runs), "\n")
+			missed := strings.Join(skips.Missed(kind, &n, runs), "\n")
 			limited := strings.Contains(missed, `"`+e.Name+`"`)
-			if !limited && e != verdict.BeyondPorcupine {
+			if !limited && e != skips.BeyondPorcupine {
 				t.Errorf("%q may apply in nearly all runs of the kind %q", e.Name, kind)
 			}
 		}
@@ -43,8 +43,8 @@ func TestCeilings_LimitAllButTheExemptionsOfTheSetup(t *testing.T) {
 func TestFloors_CoverEveryScenario(t *testing.T) {
 	all := slices.Concat(steadyChecks, restChecks, scenarios, dataChecks, disasters, migrations)
 	for _, p := range all {
-		covers := func(f verdict.Floor) bool { return string(f.Check) == p.Name && f.Verdicts > 0 }
-		if !slices.ContainsFunc(verdict.Floors, covers) {
+		covers := func(f skips.Floor) bool { return string(f.Check) == p.Name && f.Verdicts > 0 }
+		if !slices.ContainsFunc(skips.Floors, covers) {
 			t.Errorf("the scenario %q has no floor", p.Name)
 		}
 	}
@@ -62,7 +62,7 @@ func TestFloors_FailABatchThatChecksTooLittle(t *testing.T) {
 	} {
 		batch := Totals{Runs: 1000}
 		batch.Counts = counts.Counts{BusyRuns: 334, LargeRuns: 100, FaultMillis: 100}
-		for _, f := range verdict.Floors {
+		for _, f := range skips.Floors {
 			batch.Counts.Verdicts.Add(string(f.Check), f.Verdicts)
 		}
 		weaken(&batch.Counts)

@@ -23,8 +23,8 @@ import (
 //	      3: auth enabled, auth revision, revision at which it was last disabled, token key
 //	      9: the number of departing members, and each of them
 //	     11: the backup series and its progress (backup.go)
-//	     12: the shadow state (following.go)
-//	     13: the promotion, while following (following.go)
+//	     12: the shadow state (shadowstate.go)
+//	     13: the promotion, while following (shadowstate.go)
 //	B  a version older than the compact revision and visible at it: sub, key-value; by key
 //	E  a change from the compact revision on: sub, key-value or tombstone; by revision
 //	   From format version 8, the signature (store/author.go) precedes the key-value of B and E.
@@ -34,7 +34,7 @@ import (
 //	S  session; by proposer
 //	M  member; by id
 //	R  id of a removed member; sorted
-//	A  alarm; by type and member. From format version 7 with its reserve, if any (reserve.go)
+//	A  alarm; by type and member. From format version 7 with its reserve, if any (nospacereserve.go)
 //	U  user; by name
 //	P  role, with its permissions; by name
 //	C  hot key or range, from format version 10 (hotkeys.go)

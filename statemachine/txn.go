@@ -16,7 +16,7 @@ import (
 //   - check validates the operations of the branches taken, before anything changes;
 //   - exec executes them.
 //
-// During a NOSPACE alarm, their puts are also charged before exec (reserve.go).
+// During a NOSPACE alarm, their puts are also charged before exec (nospacereserve.go).
 
 // txnRun is a running transaction. before reads the state before it. m is nil on a view.
 type txnRun struct {

@@ -57,7 +57,7 @@ var recordedPackages = []string{
 	"node", "node/api/call", "node/api/serve", "node/backup", "node/core", "node/health",
 	"node/identity", "node/integrity", "node/lease", "node/membership", "node/peer", "node/quota",
 	"node/request", "node/shadow", "node/space", "node/state", "node/storage",
-	"node/storage/raftlog", "node/storage/transfer", "node/window", "node/wire",
+	"node/storage/raftlog", "node/storage/transfer", "node/retryqueue", "node/wire",
 }
 
 // readCode returns the functions of those packages, by their names in recording.Event.Code.

@@ -21,7 +21,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/detcd/detcd/cmd/detcd/slack"
+	"github.com/detcd/detcd/cmd/detcd/timerslack"
 	"github.com/detcd/detcd/internal/build"
 	"github.com/detcd/detcd/internal/shellword"
 	"github.com/detcd/detcd/netio/bitnami"
@@ -43,7 +43,7 @@ const (
 )
 
 func main() {
-	slack.Allow()
+	timerslack.Allow()
 	os.Exit(run(os.Args[0], os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
 

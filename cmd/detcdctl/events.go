@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -147,7 +147,7 @@ func (l *eventLists) name(id uint64) (name string) {
 }
 
 func (l *eventLists) timeline(since time.Time) (t timeline) {
-	for _, e := range verdict.Timeline(l.lists, l.members) {
+	for _, e := range clusterhealth.Timeline(l.lists, l.members) {
 		if !time.UnixMilli(max(e.GetUnixMs(), e.GetLastUnixMs())).Before(since) {
 			t.Events = append(t.Events, toEvent(e, l.name))
 		}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -36,7 +36,7 @@ func lagOf(member memberResponse, all []memberResponse, split bool) *uint64 {
 // upToDate reports whether the member is the leader or a healthy follower.
 func (m *memberResponse) upToDate() bool {
 	unhealthy := slices.ContainsFunc(m.activity.GetProblems(), func(p *inspectpb.Problem) bool {
-		return strings.HasPrefix(p.GetText(), verdict.UnhealthyPrefix)
+		return strings.HasPrefix(p.GetText(), clusterhealth.UnhealthyPrefix)
 	})
 	leader := m.status.GetLeader()
 	return leader != 0 && (leader == m.status.GetHeader().GetMemberId() || !unhealthy)

@@ -17,7 +17,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/internal/redact"
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -136,12 +136,12 @@ func (m memberMetrics) toResponses() (*pb.StatusResponse, *inspectpb.ActivityRes
 		{Id: m.memberID(), Name: m.memberName(m.memberID()), Learner: s.IsLearner, Reached: true},
 	}
 	if foreign, _ := m.value("detcd_foreign_peers"); foreign > 0 {
-		a.Problems = append(a.Problems, verdict.OtherHistory("A peer"))
+		a.Problems = append(a.Problems, clusterhealth.OtherHistory("A peer"))
 	}
 	for _, metric := range m["detcd_unhealthy"].GetMetric() {
 		if metric.GetGauge().GetValue() == 1 {
 			a.Problems = append(a.Problems, &inspectpb.Problem{
-				Text:   verdict.UnhealthyPrefix + labelValue(metric, "cause") + ").",
+				Text:   clusterhealth.UnhealthyPrefix + labelValue(metric, "cause") + ").",
 				Advice: "See docs/monitoring.md#health.", Urgent: true,
 			})
 		}

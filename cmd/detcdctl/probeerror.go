@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -116,7 +116,7 @@ func (pr *prober) problems(pending []uint64) (problems []show.TopProblem) {
 		}
 	}
 	if down > 0 && voters-down <= voters/2 {
-		problems = append(problems, toTopProblem(verdict.NoResponse(down, voters)))
+		problems = append(problems, toTopProblem(clusterhealth.NoResponse(down, voters)))
 	}
 	for _, member := range pr.members {
 		if downgrade := member.status.GetDowngradeInfo(); downgrade.GetEnabled() {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -100,7 +100,7 @@ func (pr *prober) top() (t show.Top) {
 	var newest *inspectpb.ActivityResponse
 	for i, resp := range all {
 		t.Members = append(t.Members, topMember(resp, pr.members[i].info))
-		t.Members[i].LagEntries = lagOf(resp, all, v.State == verdict.Split)
+		t.Members[i].LagEntries = lagOf(resp, all, v.State == clusterhealth.Split)
 		if resp.err == nil && resp.activity.GetRevision() > newest.GetRevision() {
 			newest = resp.activity
 		}

@@ -7,13 +7,13 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
 // judge returns the verdict of top and report, and all problems, urgent ones first. all[i] is the
 // response of pr.members[i].
-func (pr *prober) judge(all []memberResponse) (verdict.Verdict, []show.TopProblem) {
+func (pr *prober) judge(all []memberResponse) (clusterhealth.Verdict, []show.TopProblem) {
 	problems := append(pr.problems(pendingVoters(all)), collectProblems(all)...)
 	slices.SortStableFunc(problems, func(a, b show.TopProblem) int {
 		return -cmp.Compare(urgency(a), urgency(b))
@@ -24,17 +24,17 @@ func (pr *prober) judge(all []memberResponse) (verdict.Verdict, []show.TopProble
 	}
 	responses := pr.evidence(all)
 	if u := pr.unlisted; u != nil {
-		v := verdict.Of(slices.Concat(u.responses(), responses), found)
-		if v.State == verdict.Split {
+		v := clusterhealth.Of(slices.Concat(u.responses(), responses), found)
+		if v.State == clusterhealth.Split {
 			return v, problems
 		}
 	}
-	return verdict.Of(responses, found), problems
+	return clusterhealth.Of(responses, found), problems
 }
 
-func (pr *prober) evidence(all []memberResponse) (responses []verdict.Response) {
+func (pr *prober) evidence(all []memberResponse) (responses []clusterhealth.Response) {
 	for i, resp := range all {
-		r := verdict.Response{
+		r := clusterhealth.Response{
 			ID:       cmp.Or(resp.status.GetHeader().GetMemberId(), pr.members[i].info.GetID()),
 			Activity: resp.activity, Down: resp.err != nil && resp.err.down,
 		}
@@ -48,10 +48,10 @@ func (pr *prober) evidence(all []memberResponse) (responses []verdict.Response) 
 }
 
 // setVerdict adds the verdict to a display. In a split, it withdraws the advice to start members.
-func setVerdict(t *show.Top, v verdict.Verdict) {
+func setVerdict(t *show.Top, v clusterhealth.Verdict) {
 	t.State = string(v.State)
 	t.Verdict = show.TopProblem{Text: v.Text, Advice: v.Advice, Urgent: v.Urgent}
-	if v.State != verdict.Split {
+	if v.State != clusterhealth.Split {
 		return
 	}
 	correctAdvice(t.Problems, v)
@@ -64,16 +64,16 @@ func setVerdict(t *show.Top, v verdict.Verdict) {
 }
 
 // correctAdvice gives the advice for a split to the problems that it explains.
-func correctAdvice(problems []show.TopProblem, v verdict.Verdict) {
+func correctAdvice(problems []show.TopProblem, v clusterhealth.Verdict) {
 	for i, p := range problems {
-		if v.State == verdict.Split && v.Covers(fromTopProblem(p)) {
+		if v.State == clusterhealth.Split && v.Covers(fromTopProblem(p)) {
 			problems[i].Advice = v.Advice
 		}
 	}
 }
 
 // withoutRepeats drops the problems and the advice that the verdict has.
-func withoutRepeats(problems []show.TopProblem, v verdict.Verdict) (rest []show.TopProblem) {
+func withoutRepeats(problems []show.TopProblem, v clusterhealth.Verdict) (rest []show.TopProblem) {
 	for _, p := range problems {
 		if v.Covers(fromTopProblem(p)) {
 			continue

@@ -146,9 +146,9 @@ var allAdvice = []advice{
 	{"node/membership/bootstrap.go", "detcdctl member add NAME --learner --peer-urls=URL", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"node/membership/bootstrap.go", "detcdctl member promote ID", "the same, by hand", "netio/server TestRefusals_WhatTheyNameByHandHelps"},
 	{"netio/server/recorder/problems.go", "detcdctl follow status", "a shadow copies, lags, is being promoted, or has stopped", "cmd/detcdctl TestFollow_FromTheCopyToThePromotion"},
-	{"statemachine/follow.go", "detcdctl follow status", "a shadow is read while it copies", "cmd/detcdctl TestFollow_FromTheCopyToThePromotion"},
-	{"statemachine/follow.go", "detcdutl export", "a promotion is called off too late", "internal/e2e TestPages_Shadow"},
-	{"statemachine/following.go", "detcdctl follow abort", "the source has an alarm that was left", "cmd/detcdctl TestFollow_AnAlarmThatWasLeftIsLifted"},
+	{"statemachine/shadow.go", "detcdctl follow status", "a shadow is read while it copies", "cmd/detcdctl TestFollow_FromTheCopyToThePromotion"},
+	{"statemachine/shadow.go", "detcdutl export", "a promotion is called off too late", "internal/e2e TestPages_Shadow"},
+	{"statemachine/shadowstate.go", "detcdctl follow abort", "the source has an alarm that was left", "cmd/detcdctl TestFollow_AnAlarmThatWasLeftIsLifted"},
 	{"node/shadow/shadow.go", "detcdctl follow promote", "a shadow's member is started without --follow", "cmd/detcdctl TestFollow_TheFlagGoesAfterThePromotion"},
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/scenario/stocketcd"
 )
 
 // The simulator's operators start stock etcd on directories of detcd's, by a stand-in. It does what the
@@ -48,7 +48,7 @@ func TestStandIn_DoesWhatStockEtcdDoes(t *testing.T) {
 			return serves || !real.process.IsRunning()
 		})
 		real.kill()
-		got, err := stock.Start(disk.System, ours, "")
+		got, err := stocketcd.Start(disk.System, ours, "")
 		if err != nil {
 			t.Fatal(err)
 		}

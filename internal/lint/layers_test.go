@@ -25,7 +25,7 @@ var layers = map[string]string{
 		space watch wire/frame wire/links backup/archive backup/etcddb
 		storage/wal storage/entrytimes
 		core identity storage/snapshot storage/transfer storage/values
-		state window wire storage/raftlog identity/model
+		state retryqueue wire storage/raftlog identity/model
 		storage
 		backup health integrity lease membership peer quota request shadow
 		.
@@ -34,16 +34,16 @@ var layers = map[string]string{
 		api/frontend`,
 	"sim": `
 		world/prng
-		world playground/recording scenario/stock
+		world playground/recording scenario/stocketcd
 		workload client/rpcclient
 		setup
 		plan report/counts
-		report/story check/verdict check/idle fault/effect
+		report/story check/skips check/idle fault/effect
 		cluster
 		check
 		fault/damage client/apihost
 		client
-		client/exchange
+		client/rawhttp2
 		actor
 		fault
 		check/liveness

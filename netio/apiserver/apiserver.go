@@ -216,7 +216,7 @@ func (srv *Server) Serve(l net.Listener, credentials *tls.Credentials, plain boo
 // logRejection logs a connection that failed before its protocol was known.
 func (srv *Server) logRejection(r listen.Rejection) {
 	if r.TLS != nil {
-		srv.rejections.Log(r.TLS, r.Err)
+		srv.rejections.Record(r.TLS, r.Err)
 		return
 	}
 	srv.log.Debug("rejected connection on client endpoint", zap.String("remote-addr", r.Conn.RemoteAddr().String()), zap.String("server-name", ""), zap.Error(r.Err))

@@ -124,7 +124,7 @@ func TestQuarantine_TellsAndServesNobody(t *testing.T) {
 }
 
 // wrongHash is the message that ends a member whose state hash at its last entry is another one:
-// see kind.go and seal.go in node/wire.
+// see kind.go and historyid.go in node/wire.
 func wrongHash(of node.Status) []byte {
 	var kind byte
 	for wire.MessageKind([]byte{kind}) != "hash" {

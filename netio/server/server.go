@@ -275,7 +275,7 @@ func (s *instance) startMember(identity boot.Identity) (err error) {
 	}
 	memberLog, opened := newMemberLog(s.log)
 	ports := node.Ports{
-		Clock: s.driver.Clock(), Calendar: driver.Calendar{}, Network: s.peers, Logger: memberLog,
+		Clock: s.driver.Clock(), WallClock: driver.WallClock{}, Network: s.peers, Logger: memberLog,
 		WALLane: s.driver.Lane(), WatermarkLane: s.driver.Lane(), ValueLane: s.driver.Lane(),
 		// These lanes' work is optional: the WAL has all the data of a snapshot or value file.
 		SnapshotLane: s.driver.OptionalLane(), HistoryLane: s.driver.OptionalLane(), ScrubLane: s.driver.OptionalLane(),

@@ -168,7 +168,7 @@ func TestCredentials_WhoeverBreaksARuleIsRefused(t *testing.T) {
 			here, there := net.Pipe()
 			defer here.Close()
 			defer there.Close()
-			NewRejections(log, "peer").Log(tls.Server(here, &tls.Config{}), served)
+			NewRejections(log, "peer").Record(tls.Server(here, &tls.Config{}), served)
 			lines := log.take()
 			if len(lines) != 1 || !strings.Contains(lines[0], "rejected connection on peer endpoint remote-addr pipe") ||
 				!strings.Contains(lines[0], fmt.Sprintf("subject %v issuer %v error", c.client.Cert.Subject, c.client.Cert.Issuer)) {
@@ -294,7 +294,7 @@ func TestRejections_LookingWhetherThePortIsOpenIsNoWarning(t *testing.T) {
 	log := &logbook{}
 	r := NewRejections(log, "client")
 	for _, err := range []error{io.EOF, io.EOF, errors.New("a"), errors.New("a")} {
-		r.Log(tls.Server(here, &tls.Config{}), err)
+		r.Record(tls.Server(here, &tls.Config{}), err)
 	}
 	lines := log.take()
 	if len(lines) != 3 || !strings.HasPrefix(lines[1], fmt.Sprint(port.Debug, " ")) || !strings.HasPrefix(lines[2], fmt.Sprint(port.Warn, " ")) {

@@ -25,8 +25,8 @@ func NewRejections(log port.Logger, endpoint string) *Rejections {
 	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", limiter: logging.NewRateLimiter(rejectionLogInterval)}
 }
 
-// Log logs a failed handshake. Any remote party can cause one, so similar lines are rate-limited.
-func (r *Rejections) Log(c *Conn, err error) {
+// Record logs a failed handshake. Any remote party can cause one, so similar lines are rate-limited.
+func (r *Rejections) Record(c *Conn, err error) {
 	kv := []any{"remote-addr", c.RemoteAddr(), "server-name", logging.Truncate(c.ConnectionState().ServerName)}
 	if errors.Is(err, io.EOF) {
 		// A connection that closes without sending data is only a port probe.

@@ -76,7 +76,7 @@ func (t *Transport) handleConn(pc *pendingConn, tlsConn *tls.Conn) {
 func (t *Transport) acceptTLS(pc *pendingConn, tlsConn *tls.Conn) *pendingConn {
 	if err := t.handshakeTLS(pc, tlsConn); err != nil {
 		if !t.tlsHandshakes.leave(pc) && t.closing.Err() == nil {
-			t.tlsRejections.Log(tlsConn, err)
+			t.tlsRejections.Record(tlsConn, err)
 		}
 		return nil
 	}

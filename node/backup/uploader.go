@@ -23,7 +23,7 @@ import (
 const maxReadFailures = 3
 
 // Config are the ports that a member needs for continuous backup. Those before Stopped
-// are required, and so is Ports.Calendar.
+// are required, and so is Ports.WallClock.
 type Config struct {
 	Bucket port.Bucket
 	// LogLane uploads the log.
@@ -60,11 +60,11 @@ type Status struct {
 // Ports are the ports of continuous backup.
 type Ports struct {
 	// Backup is nil if the member makes no backups.
-	Backup   *Config
-	Calendar port.Calendar
+	Backup    *Config
+	WallClock port.WallClock
 }
 
-func (p *Ports) unixMs() int64 { return p.Calendar.Date().UnixMilli() }
+func (p *Ports) unixMs() int64 { return p.WallClock.Date().UnixMilli() }
 
 func (p *Ports) listLane() port.Lane { return cmp.Or(p.Backup.ListLane, p.Backup.FullBackupLane) }
 

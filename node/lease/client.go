@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/window"
+	"github.com/detcd/detcd/node/retryqueue"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -63,7 +63,7 @@ func New(env *core.Env, ports *Ports, p core.Proposer, hooks Hooks) (*Client, *L
 type Client struct {
 	env    *core.Env
 	ports  *Ports
-	window *window.Window[operation, TTL, int]
+	window *retryqueue.Queue[operation, TTL, int]
 	// leader handles the requests while this member is the leader.
 	leader *Leader
 	// pacedUntil is the earliest time for another request while half of the window is in flight.
@@ -71,11 +71,11 @@ type Client struct {
 }
 
 // batch has the number of operations in its first send as its State.
-type batch = window.Batch[operation, TTL, int]
+type batch = retryqueue.Batch[operation, TTL, int]
 
 func newClient(env *core.Env, ports *Ports, leader *Leader) *Client {
 	c := &Client{env: env, ports: ports, leader: leader}
-	c.window = window.New(window.Options{
+	c.window = retryqueue.New(retryqueue.Options{
 		MaxInFlight:  env.Config().Limits.LeaseMessages,
 		MaxSpan:      uint64(env.Config().Limits.LeaseSpan),
 		NumberedFrom: env.Config().Limits.FirstSequence,
@@ -150,7 +150,7 @@ func (c *Client) Receive(payload []byte) error {
 }
 
 // CanJoin implements window.Sender. It limits the operations in one request.
-func (c *Client) CanJoin(b *batch, _ *window.Request[operation, TTL]) bool {
+func (c *Client) CanJoin(b *batch, _ *retryqueue.Request[operation, TTL]) bool {
 	return len(b.Requests()) < c.env.Config().Limits.LeaseOpsPerMessage
 }
 

@@ -15,7 +15,7 @@
 //   - Lease ids can be reused. So the leader appends no expiry, and no checkpoint other than 0,
 //     after an entry that revokes the lease.
 //
-// [Lessor] keeps the deadlines, package window queues and retries the client's batches, and
+// [Lessor] keeps the deadlines, package retryqueue queues and retries the client's batches, and
 // the state machine applies grants, revocations and checkpoints.
 //
 // # Concurrency

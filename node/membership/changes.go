@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/node/window"
+	"github.com/detcd/detcd/node/retryqueue"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -36,7 +36,7 @@ type Change struct {
 type Changes struct {
 	env    *core.Env
 	ports  *Ports
-	window *window.Window[pendingChange, core.Applied, struct{}]
+	window *retryqueue.Queue[pendingChange, core.Applied, struct{}]
 	// propose is core.Proposer.ProposeChange.
 	propose func(*logentry.MemberChange, core.Cancellation, func(core.Applied, error))
 	// hasStarted is Admission.HasStarted.
@@ -54,7 +54,7 @@ type pendingChange struct {
 }
 
 // changeBatch always holds exactly one change.
-type changeBatch = window.Batch[pendingChange, core.Applied, struct{}]
+type changeBatch = retryqueue.Batch[pendingChange, core.Applied, struct{}]
 
 // NewChanges returns the queue of the membership changes that clients request here.
 func NewChanges(
@@ -68,7 +68,7 @@ func NewChanges(
 		hasStarted: admission.HasStarted,
 		isFull:     isFull,
 	}
-	ch.window = window.New(window.Options{
+	ch.window = retryqueue.New(retryqueue.Options{
 		MaxInFlight: core.MaxPendingChanges,
 		Timeout:     env.Config().RequestTimeout,
 		Retry:       env.ElectionTimeout(),
@@ -129,7 +129,7 @@ func (ch *Changes) Tick() { ch.window.Tick(ch.env.Now()) }
 func (ch *Changes) Stop() { ch.window.StopWith(core.ErrNotProposable) }
 
 // CanJoin implements window.Sender. Changes are never batched.
-func (ch *Changes) CanJoin(*changeBatch, *window.Request[pendingChange, core.Applied]) bool {
+func (ch *Changes) CanJoin(*changeBatch, *retryqueue.Request[pendingChange, core.Applied]) bool {
 	return false
 }
 

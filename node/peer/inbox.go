@@ -214,7 +214,7 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 }
 
 // rejectIfDataLost reports whether a message proves that acknowledged entries are missing from this
-// member's log or its leader's. Either way the follower halts: see ahead.go.
+// member's log or its leader's. Either way the follower halts: see staleleader.go.
 func (in *Inbox) rejectIfDataLost(from port.MemberID, msg *raftpb.Message) bool {
 	switch {
 	case msg.GetType() == raftpb.MsgHeartbeat && msg.GetTerm() >= in.raft.BasicStatus().GetTerm():

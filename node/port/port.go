@@ -34,9 +34,9 @@ type Clock interface {
 	After(d time.Duration, fn func())
 }
 
-// Calendar is the wall clock. It may be wrong, and may jump. Agreement between members never
+// WallClock is the wall clock. It may be wrong, and may jump. Agreement between members never
 // depends on it.
-type Calendar interface {
+type WallClock interface {
 	// Date returns the wall-clock time. It does not block.
 	Date() time.Time
 }

@@ -5,7 +5,7 @@
 //   - AlarmClearer clears that alarm once there is space again, as clearing.go decides.
 //   - AutoCompactor compacts the history on etcd's schedule.
 //
-// pins.go ends the readers that keep too many compacted versions, and defers the alarm meanwhile.
+// pinnedviews.go ends the readers that keep too many compacted versions, and defers the alarm meanwhile.
 // The decisions see no Env, and testdata has a script for each.
 //
 // # Invariants

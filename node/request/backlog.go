@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/retryqueue"
 	"github.com/detcd/detcd/node/storage/raftlog"
-	"github.com/detcd/detcd/node/window"
 )
 
 const (
@@ -113,7 +113,7 @@ func (b *Backlog) recordRejection(priority core.Priority) {
 // needsRebuild reports whether there may be a client to report or to stop reporting, given the
 // numbers of pending writes and reads. Usually there is none.
 func (b *Backlog) needsRebuild(writes, reads int) bool {
-	return max(writes, reads) >= window.BacklogThreshold ||
+	return max(writes, reads) >= retryqueue.BacklogThreshold ||
 		len(b.rejections) > 0 || b.clients != nil
 }
 
@@ -133,7 +133,7 @@ func (b *Backlog) rebuild(tallies ...func(func(client string, requests int, olde
 		all = append(all, Waiting{Client: r.client, Refused: r.count})
 	}
 	all = slices.DeleteFunc(mergeByClient(all), func(w Waiting) bool {
-		return w.Requests < window.BacklogThreshold && w.Refused == 0
+		return w.Requests < retryqueue.BacklogThreshold && w.Refused == 0
 	})
 	slices.SortStableFunc(all, func(x, y Waiting) int {
 		return cmp.Compare(y.Requests, x.Requests)

@@ -13,8 +13,8 @@ type Ports struct {
 	Network port.Network
 	// ValueLane reads the values that a write waits for.
 	ValueLane port.Lane
-	// Calendar timestamps batches. It may be nil.
-	Calendar port.Calendar
+	// WallClock timestamps batches. It may be nil.
+	WallClock port.WallClock
 	// TraceRead is node.Ports.TraceRead. It may be nil.
 	TraceRead func() (confirmed func(index uint64))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/retryqueue"
 	"github.com/detcd/detcd/node/state"
 	"github.com/detcd/detcd/node/storage/raftlog"
-	"github.com/detcd/detcd/node/window"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
@@ -42,7 +42,7 @@ var (
 // the batch is applied or one of its callers gives up (see abandoned.go).
 type Proposals struct {
 	env        *core.Env
-	window     *window.Window[pendingRequest, core.Applied, batchState]
+	window     *retryqueue.Queue[pendingRequest, core.Applied, batchState]
 	appender   *Appender
 	leaseIDs   leaseIDGenerator
 	ports      *Ports
@@ -89,8 +89,8 @@ type batchState struct {
 }
 
 type (
-	proposalBatch   = window.Batch[pendingRequest, core.Applied, batchState]
-	pendingProposal = window.Request[pendingRequest, core.Applied]
+	proposalBatch   = retryqueue.Batch[pendingRequest, core.Applied, batchState]
+	pendingProposal = retryqueue.Request[pendingRequest, core.Applied]
 )
 
 // NewProposals returns the write path of a member.
@@ -108,7 +108,7 @@ func NewProposals(
 		backlog:    backlog,
 		valueReads: newValueReads(env, ports, views, hooks.AwaitValue),
 	}
-	p.window = window.New(window.Options{
+	p.window = retryqueue.New(retryqueue.Options{
 		MaxInFlight:  env.Config().Limits.BatchesInFlight,
 		MaxSpan:      uint64(env.Config().Limits.BatchesInFlight),
 		NumberedFrom: env.Config().Limits.FirstSequence,
@@ -302,7 +302,7 @@ func (p *Proposals) CanJoin(b *proposalBatch, r *pendingProposal) bool {
 // Send implements window.Sender. A leader appends the batch to its log, and a follower forwards it.
 // The batch waits while there is no leader, or while a follower's data may be an old copy.
 func (p *Proposals) Send(b *proposalBatch) bool {
-	if b.Class() != window.InTerm {
+	if b.Class() != retryqueue.InTerm {
 		if p.suspect() || p.env.Leader() == 0 {
 			p.postponed = p.postponed || p.suspect()
 			return false
@@ -321,7 +321,7 @@ func (p *Proposals) Send(b *proposalBatch) bool {
 	}
 	p.anySent = true
 	switch {
-	case b.Class() == window.InTerm:
+	case b.Class() == retryqueue.InTerm:
 		return p.sendInTerm(b)
 	case p.env.IsLeader():
 		appended := p.appender.appendBatch(b.State.proposal, b.State.encoded)
@@ -413,11 +413,11 @@ func (p *Proposals) encodeBatch(b *proposalBatch) {
 func (p *Proposals) newProposal(
 	o logentry.Origin, b *proposalBatch, requests []*pb.InternalRaftRequest,
 ) *logentry.Proposal {
-	if p.ports.Calendar == nil {
+	if p.ports.WallClock == nil {
 		return logentry.NewBatch(o, requests)
 	}
 	address := func(i int) string { return b.Requests()[i].Payload.address }
-	return logentry.NewNotedBatch(o, requests, p.ports.Calendar.Date().UnixMilli(), address)
+	return logentry.NewNotedBatch(o, requests, p.ports.WallClock.Date().UnixMilli(), address)
 }
 
 // respondAfterRead responds to an applied request once the values of its response are read from
@@ -461,7 +461,7 @@ func (p *pendingRequest) needsOwnProposal() bool { return p.request == nil }
 
 // networkClass returns the network priority with which a batch is forwarded.
 func networkClass(b *proposalBatch) port.Class {
-	if b.Class() == window.Urgent && b.Bytes() <= maxUrgentBytes.Get() {
+	if b.Class() == retryqueue.Urgent && b.Bytes() <= maxUrgentBytes.Get() {
 		return port.Urgent
 	}
 	return port.Normal

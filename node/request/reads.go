@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/retryqueue"
 	"github.com/detcd/detcd/node/state"
-	"github.com/detcd/detcd/node/window"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -38,7 +38,7 @@ var (
 type Reads struct {
 	env              *core.Env
 	requestReadIndex func(context []byte) // passes a ReadIndex request to Raft
-	window           *window.Window[readRequest, *statemachine.View, readBatchState]
+	window           *retryqueue.Queue[readRequest, *statemachine.View, readBatchState]
 	views            *state.Views
 	ports            *Ports
 	cannotApply      func(retries bool) error // Hooks.CannotApply
@@ -62,8 +62,8 @@ type readBatchState struct {
 }
 
 type (
-	readBatch   = window.Batch[readRequest, *statemachine.View, readBatchState]
-	pendingRead = window.Request[readRequest, *statemachine.View]
+	readBatch   = retryqueue.Batch[readRequest, *statemachine.View, readBatchState]
+	pendingRead = retryqueue.Request[readRequest, *statemachine.View]
 )
 
 // NewReads returns the linearizable read path of a member.
@@ -81,7 +81,7 @@ func NewReads(
 		readAtSource:     hooks.ReadAtSource,
 	}
 	retry := time.Duration(env.Config().Limits.ReadRetryTicks) * env.Config().TickInterval
-	r.window = window.New(window.Options{
+	r.window = retryqueue.New(retryqueue.Options{
 		MaxInFlight:  env.Config().Limits.ReadRounds,
 		MixClasses:   true,
 		MaxRequests:  env.Config().MaxPendingRequests,

@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/retryqueue"
 	"github.com/detcd/detcd/node/state"
-	"github.com/detcd/detcd/node/window"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
@@ -34,7 +34,7 @@ var (
 // A read proceeds in steps. One step runs at a time, in a lane, and clients are served round-robin.
 type valueReads struct {
 	env    *core.Env
-	window *window.Window[*valueRead, struct{}, struct{}]
+	window *retryqueue.Queue[*valueRead, struct{}, struct{}]
 	views  *state.Views
 	ports  *Ports
 	// awaitValue is Hooks.AwaitValue.
@@ -57,14 +57,14 @@ type valueRead struct {
 	awaited *store.ValueError
 }
 
-type valueReadBatch = window.Batch[*valueRead, struct{}, struct{}]
+type valueReadBatch = retryqueue.Batch[*valueRead, struct{}, struct{}]
 
 func newValueReads(
 	env *core.Env, ports *Ports, views *state.Views,
 	awaitValue func(*store.ValueError, func()),
 ) *valueReads {
 	r := &valueReads{env: env, ports: ports, views: views, awaitValue: awaitValue}
-	r.window = window.New(window.Options{
+	r.window = retryqueue.New(retryqueue.Options{
 		MaxInFlight: 1,
 		MaxRequests: env.Config().MaxPendingRequests,
 		MaxBytes:    env.Config().MaxPendingBytes,
@@ -74,7 +74,7 @@ func newValueReads(
 }
 
 // CanJoin implements window.Sender. Reads are not batched.
-func (r *valueReads) CanJoin(*valueReadBatch, *window.Request[*valueRead, struct{}]) bool {
+func (r *valueReads) CanJoin(*valueReadBatch, *retryqueue.Request[*valueRead, struct{}]) bool {
 	return false
 }
 

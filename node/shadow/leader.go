@@ -17,7 +17,7 @@ import (
 
 // This file declares Leader, which leads a shadow cluster. It copies the source's snapshot,
 // replicates its events, syncs leases and users, compares hashes, and runs promotions. See
-// DESIGN.md for the design, and statemachine/follow.go for the effect of each request.
+// DESIGN.md for the design, and statemachine/shadow.go for the effect of each request.
 //
 // A Leader lives for one term, and relies only on the replicated state. After any failure or leader
 // change, it restarts from that state.

@@ -20,7 +20,7 @@ import (
 var ErrFollowFlag = errors.New("the --follow setting does not match this cluster")
 
 // Config are the ports that a member of a shadow needs. All are required, and so are
-// Ports.Calendar, Ports.Joined and Ports.TokenKey of package node.
+// Ports.WallClock, Ports.Joined and Ports.TokenKey of package node.
 type Config struct {
 	Source port.Source
 	// Endpoints are the client URLs of the source's members.
@@ -51,9 +51,9 @@ type Status struct {
 // Ports are the ports of a shadow.
 type Ports struct {
 	// Follow is nil unless the member was started as part of a shadow cluster.
-	Follow   *Config
-	Calendar port.Calendar
-	TokenKey func() string
+	Follow    *Config
+	WallClock port.WallClock
+	TokenKey  func() string
 }
 
 // startup reports the member's progress in joining its own cluster.
@@ -190,7 +190,7 @@ func (s *Shadow) followArgs() (Options, Host) {
 		Logger:   s.env.Logger(),
 		TokenKey: s.ports.TokenKey,
 		Now:      s.env.Now,
-		UnixMs:   func() int64 { return s.ports.Calendar.Date().UnixMilli() },
+		UnixMs:   func() int64 { return s.ports.WallClock.Date().UnixMilli() },
 		Acquire:  s.views.AcquireView,
 		Fence:    s.fence,
 		View:     func() *statemachine.View { return s.env.Machine().Published() },

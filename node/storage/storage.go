@@ -19,7 +19,7 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// Ports are the ports of the storage layer. Those from Calendar on may be nil.
+// Ports are the ports of the storage layer. Those from WallClock on may be nil.
 type Ports struct {
 	Network  port.Network
 	Observer core.Observer
@@ -29,8 +29,8 @@ type Ports struct {
 	// and HistoryLane reads the state for followers.
 	SnapshotLane, WatermarkLane, HistoryLane port.Lane
 
-	// Calendar dates snapshots and applied entries.
-	Calendar port.Calendar
+	// WallClock dates snapshots and applied entries.
+	WallClock port.WallClock
 	// FreeMemory returns unused memory to the operating system.
 	FreeMemory func()
 	// Compacted reports a finished physical compaction. It may be nil.

@@ -6,7 +6,7 @@ package actor
 
 import (
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/client/exchange"
+	"github.com/detcd/detcd/sim/client/rawhttp2"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/world/prng"
 )
@@ -76,7 +76,7 @@ var Kinds = []Kind{
 	{Name: "laggard", Add: addSlowCompactor},
 	{Name: "repeats", Add: allowRepeats, Silent: true},
 	{Name: "load", Add: (*Actors).AddLoad},
-	{Name: "exchanges", Add: func(a *Actors) { exchange.Start(a.Clients) }},
+	{Name: "exchanges", Add: func(a *Actors) { rawhttp2.Start(a.Clients) }},
 	{Name: "nested lockers", Add: addNestedLockers},
 }
 

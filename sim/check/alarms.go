@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/statemachine"
@@ -34,7 +34,7 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 	}
 	ledAt, behind := c.Led[c.Replicas[i].Process.Member.Status().Applied+1]
 	stuck := behind && time.Duration(c.Now()-ledAt) > stuckTimeouts*c.Setup.ElectionTimeout()
-	if verdict.StuckAlarm.If(&c.Counts, stuck) {
+	if skips.StuckAlarm.If(&c.Counts, stuck) {
 		return
 	}
 	window := 3 * c.Setup.ElectionTimeout()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/storage/snapshot"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 )
 
 // A member acts on its own bookkeeping, and reports it in metrics. A wrong figure seldom has a
@@ -51,7 +51,7 @@ func (ps *processState) checkClaims() {
 			s.Name, s.Reads, status.Format)
 	case status.SnapshotIndex > ps.claims.snapshot:
 		ps.claims.snapshot = status.SnapshotIndex
-		verdict.SnapshotClaim.Pass(&c.Counts)
+		skips.SnapshotClaim.Pass(&c.Counts)
 		_, durable := s.Host.Disk("snap").Peek()
 		covers := func(file snapshot.Info) bool { return file.Index >= status.SnapshotIndex }
 		if !slices.ContainsFunc(listSnapshots(durable), covers) {
@@ -83,7 +83,7 @@ func (ps *processState) checkReplayBytes(status *node.Status) {
 
 // checkSyncedClaim compares a member's fsynced index with an image of its disks after a power loss.
 func (ps *processState) checkSyncedClaim(image *node.Member) {
-	verdict.SyncClaim.Pass(&ps.checks.Counts)
+	skips.SyncClaim.Pass(&ps.checks.Counts)
 	status := ps.Member.Status()
 	if synced, last := status.Applied-status.Unsynced, image.Progress().Last; last < synced {
 		ps.failAt(synced, invariantClaims, "reports entry %d as fsynced; its WAL ends at %d",

@@ -16,7 +16,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
@@ -153,10 +153,10 @@ func storedState(m *node.Member) replicas.StoredState {
 // acknowledgements.
 func (w *sideWorld) checkBoot(ps *processState) {
 	c := w.copyMember(ps.Replica)
-	if verdict.ImageBoot.SkipIf(&w.checks.Counts, c == nil, verdict.DamagedImage) || !c.open() {
+	if skips.ImageBoot.SkipIf(&w.checks.Counts, c == nil, skips.DamagedImage) || !c.open() {
 		return
 	}
-	verdict.ImageBoot.Pass(&w.checks.Counts)
+	skips.ImageBoot.Pass(&w.checks.Counts)
 	ps.checkSyncedClaim(c.Member)
 	w.checks.Counts.CrashImages++
 	w.checks.Violated(ps.sent.Check(uint64(ps.Replica.Peer.ID), storedState(c.Member)))
@@ -190,11 +190,11 @@ func (w *sideWorld) checkForcedStart(s *cluster.Replica) {
 		return
 	}
 	_, _, err := offline.ForceNewCluster(c.config(), c.ports())
-	if verdict.ImageForce.SkipIf(&w.checks.Counts, err != nil, verdict.ForcedImageRefused) ||
+	if skips.ImageForce.SkipIf(&w.checks.Counts, err != nil, skips.ForcedImageRefused) ||
 		!c.open() {
 		return
 	}
-	verdict.ImageForce.Pass(&w.checks.Counts)
+	skips.ImageForce.Pass(&w.checks.Counts)
 	c.EndTurn()
 	if c.Status().Applied == c.Progress().Commit && len(c.voters()) > 1 {
 		c.fail("a member that is forced to be alone is", "and started with --force-new-cluster, it would wait for the voters %x", c.voters())
@@ -248,11 +248,11 @@ const maxElectionTimeouts = 100
 
 // checkElection runs copies of all members but one until they have a leader.
 func (w *sideWorld) checkElection(without *cluster.Replica) {
-	if verdict.ImageElection.SkipIf(&w.checks.Counts, !w.startAll(without), verdict.UnreadyVoter) ||
+	if skips.ImageElection.SkipIf(&w.checks.Counts, !w.startAll(without), skips.UnreadyVoter) ||
 		len(w.voters()) < 3 {
 		return
 	}
-	verdict.ImageElection.Pass(&w.checks.Counts)
+	skips.ImageElection.Pass(&w.checks.Counts)
 	w.checks.Counts.CrashImageElections++
 	w.world.Net().SetConditions(world.LinkConditions{MinDelay: time.Millisecond, MaxDelay: time.Millisecond})
 	for until := maxElectionTimeouts * w.checks.Setup.ElectionTimeout(); w.world.Step(until); {

@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/values"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -120,7 +120,7 @@ func (ps *processState) checkCleaningMargin(files []uint32) {
 // deferGarbageCheck suspends the check for a number of ticks, in which collection may be blocked.
 func (ps *processState) deferGarbageCheck(ticks int) {
 	c := ps.checks
-	verdict.Garbage.SkipIf(&c.Counts, ps.garbage.dueAt != 0, verdict.BusyCollector)
+	skips.Garbage.SkipIf(&c.Counts, ps.garbage.dueAt != 0, skips.BusyCollector)
 	ps.garbage.deferredUntil = max(ps.garbage.deferredUntil, c.World.Now()+c.Setup.Ticks(ticks))
 	ps.garbage.dueAt = 0
 }
@@ -216,7 +216,7 @@ func (ps *processState) checkGarbage() {
 	}
 	g.dueAt = 0
 	c.Counts.SpaceChecks++
-	verdict.Garbage.Pass(&c.Counts)
+	skips.Garbage.Pass(&c.Counts)
 	if bytes, _ := ps.bytesBefore(g.newest); bytes > spaceBound(c.Cluster, g.referenced, g.stored) {
 		c.Failf(InvariantSpace,
 			"the files of %s before %s take %d bytes. For %d ticks at most %d were referenced, and %d stored",

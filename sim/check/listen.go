@@ -10,7 +10,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -107,7 +107,7 @@ func (c *Checks) addProcessChecks() {
 	c.On.Failed.Add(func(p *cluster.Process, err error) {
 		// An uninitialized member needs both disks, to write its disk id (the lineage file).
 		if errors.Is(err, port.ErrNoSpace) && !p.Replica.Host.Disk("wal").Bounded() &&
-			!verdict.FullAtFirstStart.If(&c.Counts,
+			!skips.FullAtFirstStart.If(&c.Counts,
 				strings.Contains(err.Error(), "write the data directory's lineage")) {
 			c.Failf("a member whose log has room does not end for want of room for a snapshot",
 				"%s: %v", p.Replica.Name, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -50,7 +50,7 @@ func (ps *processState) checkRemoval(name string) {
 			ps.Replica.Name, name, err)
 		return
 	}
-	verdict.Removals.Pass(&ps.checks.Counts)
+	skips.Removals.Pass(&ps.checks.Counts)
 	base := durable.Snapshot
 	needed := name == snapshot.Name(base.Index, base.Term)
 	if strings.HasPrefix(name, "wal-") {

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -100,7 +100,7 @@ func (ps *processState) checkFirstApply(e core.LogEntry) {
 	c := ps.checks
 	_, elected := c.steps.electedAt[e.Term]
 	recovered := !elected ||
-		verdict.ForcedCommit.If(&c.Counts, ps.Member == nil || e.Index <= ps.wal.committedAtStart)
+		skips.ForcedCommit.If(&c.Counts, ps.Member == nil || e.Index <= ps.wal.committedAtStart)
 	entry := wal.LogEnd{Index: e.Index, Term: e.Term}
 	if before := c.Memberships.Previous(); e.Index > c.steps.onQuorum && !recovered &&
 		len(c.holders(entry, before)) <= len(before.Voters)/2 {

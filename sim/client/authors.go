@@ -99,5 +99,5 @@ func (cl *Clients) observedAuthors(t *linearizability.CommittedLog) []requests.A
 }
 
 func simulatedTime(unixMs int64) int64 {
-	return int64(time.UnixMilli(unixMs).Sub(cluster.CalendarStart))
+	return int64(time.UnixMilli(unixMs).Sub(cluster.WallClockStart))
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/setup"
 )
@@ -40,7 +40,7 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 		// The checks of leases and of the revision history judge each of these.
 		judged := in.GetLeaseRevoke() != nil ||
 			in.GetCompaction() != nil && isAutomaticRequest(&cl.Setup, in)
-		return judged || verdict.MemberRequest.If(&cl.Counts,
+		return judged || skips.MemberRequest.If(&cl.Counts,
 			isServiceRequest(in) || cl.Counts.Floods > 0 && IsFlood(in) || isAutomaticRequest(&cl.Setup, in))
 	}))
 	if cl.Failure == nil {
@@ -65,8 +65,8 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 		func() *linearizability.Violation {
 			bounds := cl.leaseBounds()
 			bounds.OnExpiry = func(hadDeadline bool) {
-				if !verdict.LeaseDeadline.SkipIf(&cl.Counts, !hadDeadline, verdict.ShortTenure) {
-					verdict.LeaseDeadline.Pass(&cl.Counts)
+				if !skips.LeaseDeadline.SkipIf(&cl.Counts, !hadDeadline, skips.ShortTenure) {
+					skips.LeaseDeadline.Pass(&cl.Counts)
 				}
 			}
 			return leases.Check(committedLog, cl.Leases, cl.leaseLists, bounds)
@@ -110,10 +110,10 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 	}
 	cl.Counts.PorcupineChecked = uint64(report.Responses)
 	cl.Counts.PorcupineSkipped -= cl.Counts.PorcupineChecked
-	verdict.Replay.Pass(&cl.Counts)
-	verdict.Porcupine.Add(&cl.Counts, cl.Counts.PorcupineChecked, cl.Counts.PorcupineSkipped,
-		verdict.BeyondPorcupine)
-	verdict.SearchLimit.If(&cl.Counts, report.Undecided+report.Skipped > 0)
+	skips.Replay.Pass(&cl.Counts)
+	skips.Porcupine.Add(&cl.Counts, cl.Counts.PorcupineChecked, cl.Counts.PorcupineSkipped,
+		skips.BeyondPorcupine)
+	skips.SearchLimit.If(&cl.Counts, report.Undecided+report.Skipped > 0)
 	return report.Visualize
 }
 

@@ -27,7 +27,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/plan"
@@ -292,7 +292,7 @@ func (cl *Clients) checkValueError(s *cluster.Replica, err error) bool {
 		return false
 	}
 	unreadable := s.Host.Disk("snap").ReadFailed(check.ValuePrefix)
-	if !verdict.DamagedValue.If(&cl.Counts, s.ValuesDamaged || unreadable) {
+	if !skips.DamagedValue.If(&cl.Counts, s.ValuesDamaged || unreadable) {
 		cl.Failf("damage is real",
 			"%s reports an unreadable value, but its disk is undamaged: %v",
 			s.Name, err)

@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/token"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -105,7 +105,7 @@ func (c credential) recordUse(cl *Clients) {
 func (cl *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
 	issuedAt, known := cl.firstLogin[caller]
 	expired := known && (at-issuedAt > int64(cl.Setup.TokenTTL-tokenSlack) || issuedAt <= cl.NewClusterAt)
-	return verdict.ExpiredToken.If(&cl.Counts, expired || caller.Revision == 0 && caller.User != "")
+	return skips.ExpiredToken.If(&cl.Counts, expired || caller.Revision == 0 && caller.User != "")
 }
 
 // LogIn logs a client in, in runs with users, so that its next request is authenticated.

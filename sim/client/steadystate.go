@@ -6,7 +6,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/requests"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 )
 
 // FaultFree is the steady-state phase: clients keep working, with no faults, no lost messages and a
@@ -51,7 +51,7 @@ func (c *FaultFree) recordReply(call *Call, reply Reply, now int64) {
 	case Answer:
 		w.Err = v.Err
 	}
-	if verdict.StalledDisk.If(&call.conn.Run.Counts, reply.diskStalled && w.Err != nil) {
+	if skips.StalledDisk.If(&call.conn.Run.Counts, reply.diskStalled && w.Err != nil) {
 		// even a healthy disk can be that slow; the member then refuses reads early, so that
 		// clients fail over
 		w.Err = nil

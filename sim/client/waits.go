@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/api/call"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 )
 
 // InvariantAnswered is an invariant that holds under all faults. It is checked between a call and
@@ -91,7 +91,7 @@ func (rt *callRuntime) checkPendingWaits() {
 		// The extra second allows for ticks and a slow clock.
 		waited := rt.runTime - wait.startedAt
 		overdue := waited > wait.timeout+time.Second
-		if overdue && !verdict.UnboundedWait.If(&rt.clients.Counts, wait.unbounded) {
+		if overdue && !skips.UnboundedWait.If(&rt.clients.Counts, wait.unbounded) {
 			rt.fail(wait.link, InvariantAnswered, "%s has no result after the member has run for %v",
 				wait.name, waited.Round(time.Millisecond))
 		}

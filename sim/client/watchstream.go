@@ -16,7 +16,7 @@ import (
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/watch"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
@@ -94,7 +94,7 @@ func (s *watchStream) onAttached(from int64) {
 	}
 	events, err := v.Events(max(from, 1))
 	limit := cmp.Or(s.watcher.Run.Setup.Node.Limits.AttachEvents, 4096)
-	if verdict.LateAttach.If(&s.watcher.Run.Counts, err == nil && events.Remaining() > int64(limit)) {
+	if skips.LateAttach.If(&s.watcher.Run.Counts, err == nil && events.Remaining() > int64(limit)) {
 		s.markUnsure()
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 )
 
 // AllowedExit is an exemption that lets a member exit or refuse to start. The code that causes the
-// failure adds it to Cluster.AllowedExits. A wrong one hides bugs, so sim/check/verdict lists them
+// failure adds it to Cluster.AllowedExits. A wrong one hides bugs, so sim/check/skips lists them
 // all.
 type AllowedExit struct {
 	// Exemption is the exemption's name in that list.
@@ -28,7 +28,7 @@ type AllowedExit struct {
 // findAllowedExit returns the AllowedExit for a failure, or nil.
 func (s *Replica) findAllowedExit(err error, starting bool) *AllowedExit {
 	for _, e := range s.Cluster.AllowedExits {
-		if (verdict.Exemption{Name: e.Exemption}).If(&s.Cluster.Counts, e.Applies(s, err, starting)) {
+		if (skips.Exemption{Name: e.Exemption}).If(&s.Cluster.Counts, e.Applies(s, err, starting)) {
 			return &e
 		}
 	}
@@ -37,7 +37,7 @@ func (s *Replica) findAllowedExit(err error, starting bool) *AllowedExit {
 
 // memberRemoved lets a removed member exit permanently.
 var memberRemoved = AllowedExit{
-	Exemption: verdict.Removed.Name,
+	Exemption: skips.Removed.Name,
 	Applies: func(s *Replica, err error, starting bool) bool {
 		// A first start that failed before it wrote IDENTITY has left a WAL. The next one finds a
 		// successor at its address, and rightly refuses that WAL.
@@ -73,7 +73,7 @@ func (s *Replica) mistakenForPredecessor(err error) bool {
 // peersUnavailable lets a member retry a start that needs its identity from peers. A separate
 // invariant requires it to join after the faults heal.
 var peersUnavailable = AllowedExit{
-	Exemption: verdict.PeersUnavailable.Name,
+	Exemption: skips.PeersUnavailable.Name,
 	Applies: func(s *Replica, err error, starting bool) bool {
 		ok := starting && (errors.Is(err, errStartTimeout) || errors.Is(err, call.ErrRemovedBefore) ||
 			memberMismatchPattern.MatchString(err.Error()) || s.mistakenForPredecessor(err))

@@ -32,7 +32,7 @@ func (c *Cluster) newReplica(p core.Peer, drift int64) *Replica {
 		startRNG: w.Stream("boots " + p.Name), idRNG: w.Stream("runs " + p.Name),
 		crashRNG: w.Stream("fuses " + p.Name)}
 	s.Flags = s.initialFlags()
-	s.calendar = calendar{cluster: c, steps: []clockStep{{}}}
+	s.wallClock = wallClock{cluster: c, steps: []clockStep{{}}}
 	c.Story.Tracer.Name(uint64(p.ID), p.Name)
 	s.Host.Disk("wal").Tight(c.Setup.TightDisks)
 	if c.Setup.Joined > 0 {

@@ -51,7 +51,7 @@ type Replica struct {
 	// RefusalsAtStart is the value of Refusals at the last start.
 	RefusalsAtStart uint64
 
-	calendar              calendar
+	wallClock             wallClock
 	pendingStart          *startAttempt   // a start that is waiting for peers, or nil
 	listedURLs            []string        // its last peer URLs in the member list
 	advisedInitialCluster string          // the --initial-cluster that a refusal has advised
@@ -144,7 +144,7 @@ func (p *Process) ports() node.Ports {
 		ValueLane:     s.Host.LaneApart("values", minLatency, maxLatency),
 		Logger:        s.Logger(),
 		Observer:      observer{p},
-		Calendar:      &s.calendar,
+		WallClock:     &s.wallClock,
 	}
 	if s.Host.Lanes() != len(Lanes) {
 		panic(fmt.Sprintf("sim: node.Ports has the lanes %v, but %d were created", Lanes, s.Host.Lanes()))

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/world"
@@ -56,7 +56,7 @@ func addDamageChecks(in *Injector) {
 				s.MayBeDamaged = true
 			}
 		}
-		if verdict.DamagedStart.SkipIf(&in.Counts, hasTailDamage(s), verdict.UndetectableDamage) {
+		if skips.DamagedStart.SkipIf(&in.Counts, hasTailDamage(s), skips.UndetectableDamage) {
 			s.MayBeDamaged = s.Host.Disk("wal").Clear()
 		}
 		err := openDamaged(s, open)
@@ -101,7 +101,7 @@ func openDamaged(s *cluster.Replica, open func() error) error {
 	before, got := diskDigest(s), LogSummary(s, s.Host.Disk("wal"))
 	s.MayBeDamaged = s.MayBeDamaged || check.Defective(s)
 	err := open()
-	verdict.DamagedStart.Pass(&c.Counts)
+	skips.DamagedStart.Pass(&c.Counts)
 	switch {
 	case err != nil && !isDiskError(s, err) && diskDigest(s) != before:
 		c.Failf("a refusal changes nothing", "%s refuses to start (%v), but has changed its disks",

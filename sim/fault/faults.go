@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
@@ -34,8 +34,8 @@ type Injector struct {
 // some faults manually, so every run gets their checks and allowed exits.
 func New(c *client.Clients) *Injector {
 	in := &Injector{Cluster: c.Cluster, checks: c.Checks, clients: c, ledger: c.Damage}
-	in.AllowedExits = append(in.AllowedExits, olderBuildExit, diskErrorExit, in.damageExit(verdict.Wiped, isWiped),
-		in.damageExit(verdict.OldCopy, isOldCopy), in.damageExit(verdict.Corrupt, isCorrupt),
+	in.AllowedExits = append(in.AllowedExits, olderBuildExit, diskErrorExit, in.damageExit(skips.Wiped, isWiped),
+		in.damageExit(skips.OldCopy, isOldCopy), in.damageExit(skips.Corrupt, isCorrupt),
 		spooledSnapshotExit, operatorErrorExit)
 	in.On.Started.Add(func(p *cluster.Process) { DisksOf(p.Replica).mistake = nil })
 	in.On.Sending.Add(func(m cluster.Message) bool { return in.midChange.shouldDrop(m) })

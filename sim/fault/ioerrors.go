@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -58,7 +58,7 @@ func isDiskError(s *cluster.Replica, err error) bool {
 }
 
 var diskErrorExit = cluster.AllowedExit{
-	Exemption: verdict.DiskError.Name,
+	Exemption: skips.DiskError.Name,
 	Applies: func(s *cluster.Replica, err error, starting bool) bool {
 		cause, _ := world.SiteOf(err)
 		switch {

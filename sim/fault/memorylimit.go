@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/node/space"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -31,7 +31,7 @@ type snapshotRefusals int
 
 // spooledSnapshotExit lets a member restart only if a retry has lacked memory too.
 var spooledSnapshotExit = cluster.AllowedExit{
-	Exemption: verdict.SpooledSnapshot.Name,
+	Exemption: skips.SpooledSnapshot.Name,
 	Applies: func(s *cluster.Replica, err error, starting bool) bool {
 		return !starting && errors.Is(err, core.ErrReopen) &&
 			*cluster.Local[snapshotRefusals](s.Process) > 1

@@ -9,12 +9,12 @@ import (
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
-	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/scenario/stocketcd"
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // The operator stops a member, and mistakenly moves or removes files, or changes flags. The
-// operator then follows the advice in its errors (advice.go). No data may be lost.
+// operator then follows the advice in its errors (remedies.go). No data may be lost.
 
 // mistake is an operator error on a member that has not started since.
 type mistake struct {
@@ -144,7 +144,7 @@ func damageMetadataFiles(_ *Injector, s *cluster.Replica, _ *mistake, rng *prng.
 }
 
 func startStockEtcd(in *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) bool {
-	if served, err := stock.Start(s.Host.Tree(), s.Flags.DataDir, s.Flags.WALDir); served ||
+	if served, err := stocketcd.Start(s.Host.Tree(), s.Flags.DataDir, s.Flags.WALDir); served ||
 		err != nil {
 		in.Failf("stock etcd does nothing to the data of detcd",
 			"it serves clients of %s: %v, error %v", s.Name, served, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
 )
@@ -22,7 +22,7 @@ import (
 
 // damageExit lets a damaged member exit or refuse to start, and calls the operator.
 func (in *Injector) damageExit(
-	e verdict.Exemption, expected func(s *cluster.Replica, err error, starting bool) bool,
+	e skips.Exemption, expected func(s *cluster.Replica, err error, starting bool) bool,
 ) cluster.AllowedExit {
 	applies := func(s *cluster.Replica, err error, starting bool) bool {
 		if !expected(s, err, starting) {

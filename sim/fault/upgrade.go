@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/detcd/detcd/node/core"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -114,7 +114,7 @@ func trackMissedOlderBuilds(in *Injector) {
 }
 
 var olderBuildExit = cluster.AllowedExit{
-	Exemption: verdict.OlderBuild.Name,
+	Exemption: skips.OlderBuild.Name,
 	Applies:   func(s *cluster.Replica, err error, _ bool) bool { return upgradeIfOutdated(s, err) },
 }
 

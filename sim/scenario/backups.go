@@ -16,7 +16,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/values"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
@@ -73,7 +73,7 @@ func BackupUploads(r *Run) {
 	interval, before := r.Setup.UploadInterval(), backupState(r)
 	timeout := interval + interval/20 + r.Setup.Ticks(4) + 4*world.MaxBucketLatency
 	r.sleep(timeout)
-	if r.skipIf(r.Counts.Leaders != leaders || before.History == "", verdict.LeaderChange) {
+	if r.skipIf(r.Counts.Leaders != leaders || before.History == "", skips.LeaderChange) {
 		return
 	}
 	if r.Checks.Restorable(before.History) < before.Written {
@@ -179,8 +179,8 @@ func suggestsEntries(err error) bool {
 // checkRestoreAt restores a point from the bucket, and compares it with the cluster's state.
 func checkRestoreAt(r *Run, from *offline.BucketReader, at offline.RecoveryTarget) {
 	machine, _, err := from.StateAt(at, store.External{})
-	inexact := verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
-		verdict.WrongClock)
+	inexact := skips.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
+		skips.WrongClock)
 	if err != nil && inexact && suggestsEntries(err) {
 		return
 	}
@@ -190,7 +190,7 @@ func checkRestoreAt(r *Run, from *offline.BucketReader, at offline.RecoveryTarge
 	}
 	r.Counts.Restored++
 	if !inexact {
-		verdict.PointInTime.Pass(&r.Counts)
+		skips.PointInTime.Pass(&r.Counts)
 	}
 	index, _ := machine.Applied()
 	reason := ""
@@ -277,7 +277,7 @@ func mayLoseLog(r *Run, series string, from, to uint64) bool {
 		return *cluster.Local[ledUntil](s) >= ledUntil(since) &&
 			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
 	}
-	return verdict.BackupGap.If(&r.Counts,
+	return skips.BackupGap.If(&r.Counts,
 		int64(size) > r.Setup.Node.RetainBytes || slices.ContainsFunc(r.Replicas, lacksLog))
 }
 

@@ -3,7 +3,7 @@ package scenario
 import (
 	"time"
 
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -21,7 +21,7 @@ func StopsCleanly(r *Run) {
 	r.sleep(r.Setup.Ticks(2)) // its upload delays that of the next write
 	putAuditKey(r)
 	want := backupState(r)
-	if r.Failure != nil || r.skipIf(want.History == "", verdict.LeaderChange) {
+	if r.Failure != nil || r.skipIf(want.History == "", skips.LeaderChange) {
 		return
 	}
 	rng := r.World.Stream("clean stop")

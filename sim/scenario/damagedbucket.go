@@ -16,7 +16,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -56,7 +56,7 @@ func DamagesBucket(r *Run) {
 		awaitUpload(r)
 		uploads = append(uploads, backupState(r))
 	}
-	if r.Failure != nil || r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+	if r.Failure != nil || r.skipIf(r.Counts.Leaders != leaders, skips.LeaderChange) {
 		return
 	}
 	d.series = uploads[0].History
@@ -72,7 +72,7 @@ func DamagesBucket(r *Run) {
 	wait := 2*r.Setup.UploadInterval() + r.Setup.Ticks(4) // for a write such as a lease checkpoint
 	for err := d.drill(0); err != nil && r.Failure == nil; err = d.drill(wait) {
 		// To a later leader, the clone's objects may look like those of its predecessor.
-		if r.skipIf(cloned && r.Counts.Leaders != leaders, verdict.LeaderChange) {
+		if r.skipIf(cloned && r.Counts.Leaders != leaders, skips.LeaderChange) {
 			return
 		}
 		if r.World.Now() > deadline {

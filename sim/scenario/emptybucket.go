@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -50,7 +50,7 @@ func backupFailures(r *Run) (causes []string) {
 func awaitBackupFailure(r *Run, want bool, causes ...string) {
 	leaders := r.Counts.Leaders
 	deadline := r.World.Now() + uploadTimeout + time.Minute // the probe's interval
-	for r.Failure == nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+	for r.Failure == nil && !r.skipIf(r.Counts.Leaders != leaders, skips.LeaderChange) {
 		got := backupFailures(r)
 		if slices.ContainsFunc(got, func(c string) bool { return slices.Contains(causes, c) }) == want {
 			return

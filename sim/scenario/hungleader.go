@@ -7,7 +7,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/effect"
@@ -88,7 +88,7 @@ func UnconfirmedLeader(r *Run) {
 		p := s.Process
 		renewed := func(_ int64, err error) {
 			pending--
-			if err != nil && !r.skipIf(r.Counts.Leaders != leaders, verdict.LeaderChange) {
+			if err != nil && !r.skipIf(r.Counts.Leaders != leaders, skips.LeaderChange) {
 				r.Failf("a renewal is tried again whose proof has failed",
 					"%s is still the leader, and its WAL has resumed, but %s returns: %v", l.Name, s.Name, err)
 			}

@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
@@ -92,7 +92,7 @@ func (l *lagRound) play() {
 			f.Name, downtime, catchUpTimeout, r.Clients.Positions())
 	}
 	r.sleep(catchUpWatchTime)
-	if !r.skipIf(!l.sameLeader(), verdict.LeaderChange) {
+	if !r.skipIf(!l.sameLeader(), skips.LeaderChange) {
 		r.Counts.Lags++
 		r.Counts.LagSnapshots += uint64(min(l.snapshots, 1))
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/node/storage/snapshot"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 )
@@ -65,7 +65,7 @@ func (b *splitBrain) checkDataKept(s *cluster.Replica) {
 // damagedSurvivorExit also acts like the server: after a refusal for damage, it restarts the
 // member to request a repair.
 var damagedSurvivorExit = cluster.AllowedExit{
-	Exemption: verdict.OtherHistory.Name,
+	Exemption: skips.OtherHistory.Name,
 	Applies: func(s *cluster.Replica, err error, starting bool) bool {
 		state := cluster.Local[survivorState](s)
 		switch {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/sim/check/liveness"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/workload"
@@ -153,7 +153,7 @@ func (t *stopwatch) within(what string, syncs int, done func() bool) {
 		bound += time.Duration(others) * (2*hopDelay + t.Setup.MaxDiskLatency)
 	}
 	took := t.World.Now() - began
-	if verdict.Backpressure.If(&t.Counts, took > bound && t.Setup.Node.Limits.ValueBacklogBytes > 0) {
+	if skips.Backpressure.If(&t.Counts, took > bound && t.Setup.Node.Limits.ValueBacklogBytes > 0) {
 		bound += t.Setup.ElectionTimeout()
 	}
 	if took > bound {

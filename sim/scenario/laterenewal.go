@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/node/lease"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
@@ -31,7 +31,7 @@ func LateRenewal(r *Run) {
 	l := r.Leader()
 	leaders := r.Counts.Leaders
 	rec := leaseAboutToExpire(r, l)
-	if r.skipIf(rec == nil || r.Counts.Leaders != leaders, verdict.NotReached) {
+	if r.skipIf(rec == nil || r.Counts.Leaders != leaders, skips.NotReached) {
 		return
 	}
 	r.Story.Highlight("lease %x is renewed at %s just before it expires", rec.ID, l.Name)

@@ -16,7 +16,7 @@ import (
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -36,7 +36,7 @@ func LosesValue(r *Run) {
 	s := r.Present()[0]
 	clearAlarms(r, s)
 	lost := corruptValue(s, rng)
-	if r.skipIf(lost == nil, verdict.NotReached) {
+	if r.skipIf(lost == nil, skips.NotReached) {
 		return
 	}
 	r.destroyed = true

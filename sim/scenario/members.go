@@ -10,7 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/membership"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
@@ -51,7 +51,7 @@ func DiesWithinChange(r *Run) {
 	})
 	r.sleep(r.Setup.Ticks(6))
 	r.Faults.EndMidChange()
-	if r.skipIf(dead == nil, verdict.NotReached) {
+	if r.skipIf(dead == nil, skips.NotReached) {
 		return
 	}
 	Recover(r, "after the leader crashed during a membership change")
@@ -241,6 +241,6 @@ func RevertedDisk(r *Run) {
 		audit(r, r.Clients.PickMember(rng), func() {})
 		r.sleep(800 * time.Millisecond)
 	}
-	r.skipIf(!damage.Damaged(s), verdict.UnsafeOldCopy)
+	r.skipIf(!damage.Damaged(s), skips.UnsafeOldCopy)
 	Repair(r, "after a member has started from an old copy")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/integrity"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -107,7 +107,7 @@ func CorruptsMemoryOrLosesValue(r *Run) {
 
 // corruptMemoryExit keeps a member down once it has detected its corruption.
 var corruptMemoryExit = cluster.AllowedExit{
-	Exemption: verdict.CorruptMemory.Name,
+	Exemption: skips.CorruptMemory.Name,
 	Applies: func(s *cluster.Replica, err error, starting bool) bool {
 		detected := !starting && errors.Is(err, integrity.ErrDiffers) && s.WrongFrom > 0
 		s.Absent = s.Absent || detected

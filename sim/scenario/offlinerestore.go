@@ -17,7 +17,7 @@ import (
 	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -59,7 +59,7 @@ func OfflineRestore(r *Run) {
 	}
 	defer data.Close()
 	_, isMember := data.State.Member(uint64(s.Peer.ID))
-	if r.skipIf(!isMember || data.CheckComplete(false) != nil, verdict.NotReached) {
+	if r.skipIf(!isMember || data.CheckComplete(false) != nil, skips.NotReached) {
 		return
 	}
 	restore.original = data.State

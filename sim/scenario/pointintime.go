@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/snapshot"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -32,7 +32,7 @@ func PointInTime(r *Run) {
 				break
 			}
 			checkStateAt(r, s, p, offline.RecoveryTarget{Index: 1 + rng.Below(last)})
-			checkStateAt(r, s, p, offline.RecoveryTarget{Time: cluster.CalendarStart.Add(rng.Duration(0, r.World.Now()))})
+			checkStateAt(r, s, p, offline.RecoveryTarget{Time: cluster.WallClockStart.Add(rng.Duration(0, r.World.Now()))})
 			checkStateAt(r, s, p, offline.RecoveryTarget{Revision: 1 + int64(rng.Below(last))})
 		}
 	}
@@ -53,9 +53,9 @@ func checkStateAt(r *Run, s *cluster.Replica, p node.Ports, at offline.RecoveryT
 		return
 	}
 	r.Counts.PointInTimeRecoveries++
-	if !verdict.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
-		verdict.WrongClock) {
-		verdict.PointInTime.Pass(&r.Counts)
+	if !skips.PointInTime.SkipIf(&r.Counts, r.WrongClocks && !at.Time.IsZero(),
+		skips.WrongClock) {
+		skips.PointInTime.Pass(&r.Counts)
 	}
 	index, _ := machine.Applied()
 	switch hash, known := r.Checks.States.At(index); {
@@ -79,7 +79,7 @@ func timeMismatch(r *Run, index, last uint64, t time.Time) string {
 }
 
 func appliedAt(r *Run, index uint64) time.Time {
-	return cluster.CalendarStart.Add(time.Duration(r.Checks.First[index-1].Time))
+	return cluster.WallClockStart.Add(time.Duration(r.Checks.First[index-1].Time))
 }
 
 // entryTooLate returns a reason if an entry is not part of the state at t.
@@ -107,7 +107,7 @@ func entryTooEarly(r *Run, index, last uint64, t time.Time) string {
 func retentionReason(r *Run, s *cluster.Replica, d port.Disk, at offline.RecoveryTarget) string {
 	retention := r.Setup.Node.RetainLog.For
 	gap := at.Index <= s.Installed || s.FoundDamage || s.Host.Disk("snap").WasFilled()
-	if retention == 0 || at.Index == 0 || verdict.PointInTime.SkipIf(&r.Counts, gap, verdict.RetentionGap) {
+	if retention == 0 || at.Index == 0 || skips.PointInTime.SkipIf(&r.Counts, gap, skips.RetentionGap) {
 		return "" // no guarantee, or retention has a gap
 	}
 	snapshots, err := snapshot.List(d)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -38,7 +38,7 @@ func (r *Run) QueuedRenewals() {
 		})
 		r.await("a lease", func() bool { return s.Op < 0 })
 	}
-	if r.skipIf(len(held) < 2, verdict.NotReached) {
+	if r.skipIf(len(held) < 2, skips.NotReached) {
 		return
 	}
 	r.Story.Highlight("renewals queue at %s, which is cut off", follower.Name)
@@ -84,7 +84,7 @@ func (r *Run) RevokedWatch() {
 	r.Clients.ActAs(&visitor.Connection, user, user)
 	visitor.At = r.Leader()
 	reads := granted && visitor.At != nil && r.persist(visitor, &pb.RangeRequest{Key: lost}, group)
-	if r.skipIf(!reads, verdict.NotReached) {
+	if r.skipIf(!reads, skips.NotReached) {
 		return
 	}
 	responses := 0

@@ -12,7 +12,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
@@ -35,7 +35,7 @@ func formatUpgraded(r *Run) bool {
 	for _, s := range present {
 		if s.Process == nil || s.Process.Member.Status().Format < to {
 			return s.Process != nil && s.Process.Member.Status().Format >= format.Floor &&
-				verdict.AbsentMember.If(&r.Counts, absent)
+				skips.AbsentMember.If(&r.Counts, absent)
 		}
 	}
 	return true
@@ -84,7 +84,7 @@ func Recover(r *Run, when string) {
 	}
 	compareStates(r, when)
 	if r.Failure == nil {
-		verdict.Recovery.Pass(&r.Counts)
+		skips.Recovery.Pass(&r.Counts)
 		for _, f := range r.On.Recovered {
 			f()
 		}
@@ -256,7 +256,7 @@ func isStranded(s *cluster.Replica) bool {
 // removedMembersExited reports whether every removed member has exited, or is stranded.
 func removedMembersExited(r *Run) bool {
 	for _, s := range r.Replicas {
-		if s.Removed && !s.Gone && !verdict.Stranded.If(&r.Counts, isStranded(s)) {
+		if s.Removed && !s.Gone && !skips.Stranded.If(&r.Counts, isStranded(s)) {
 			return false
 		}
 	}

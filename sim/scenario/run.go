@@ -18,7 +18,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
@@ -37,7 +37,7 @@ type Run struct {
 
 	// current names the current scenario. started is set if its precondition holds, and skipped if
 	// an exemption applies to it.
-	current          verdict.Check
+	current          skips.Check
 	started, skipped bool
 	// destroyed is set once a disaster has left no cluster for other scenarios.
 	destroyed bool
@@ -66,7 +66,7 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 
 // Play runs a scenario, counts its verdict, and reports whether its precondition held.
 func (r *Run) Play(name string, scenario func(*Run)) bool {
-	r.current = verdict.Check(name)
+	r.current = skips.Check(name)
 	r.started = false
 	r.skipped = false
 	scenario(r)
@@ -83,7 +83,7 @@ func (r *Run) begin(precondition bool) bool {
 }
 
 // skipIf skips the scenario's verdict if an exemption applies.
-func (r *Run) skipIf(applies bool, e verdict.Exemption) bool {
+func (r *Run) skipIf(applies bool, e skips.Exemption) bool {
 	r.skipped = r.skipped || r.current.SkipIf(&r.Counts, applies, e)
 	return applies
 }

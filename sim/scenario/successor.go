@@ -22,7 +22,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/actor"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/setup"
@@ -60,7 +60,7 @@ func SuccessorCluster(r *Run) {
 			r.AwaitConvergence() // the clients have gone on, and are judged at the end
 		}
 	}()
-	verdict.SuccessorCluster.If(&r.Counts, true)
+	skips.SuccessorCluster.If(&r.Counts, true)
 	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
 	sc := &successor{rng: rng}
 	v := r.Leader().Process.Member.AcquireView()
@@ -83,7 +83,7 @@ func SuccessorCluster(r *Run) {
 	default:
 		sc.restore(r, file)
 	}
-	if !r.skipIf(sc.Run == nil, verdict.NotReached) {
+	if !r.skipIf(sc.Run == nil, skips.NotReached) {
 		sc.run(r)
 	}
 }

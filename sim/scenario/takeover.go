@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/cluster"
-	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/scenario/stocketcd"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -30,7 +30,7 @@ func (sc *successor) restoreAsEtcd(s *cluster.Replica, file []byte) {
 			err = tree.RemoveAll(filepath.Join(f.DataDir, datadir.MemberName))
 		}
 		label := fmt.Sprint("restore ", round)
-		if err = errors.Join(err, stock.Restore(tree, f.DataDir, f.WALDir, label)); err == nil {
+		if err = errors.Join(err, stocketcd.Restore(tree, f.DataDir, f.WALDir, label)); err == nil {
 			err = sc.takeOver(s, label, restorationOf(s, file, sc.Setup.Node.Bootstrap,
 				uint64(sc.bump)+uint64(7*round)))
 		}
@@ -56,7 +56,7 @@ func (sc *successor) takeOver(s *cluster.Replica, label string, opts boot.Restor
 		completed = s.Host.RunWithCrash(crashAt, func() { _, err = start.Begin(nil) })
 		s.Host.Crash(!completed)
 		guard := filepath.Join(f.DataDir, datadir.MemberName, "snap", "db")
-		if !stock.Holds(tree, f.DataDir, f.WALDir, label) && !datadir.IsGuard(tree, guard) {
+		if !stocketcd.Holds(tree, f.DataDir, f.WALDir, label) && !datadir.IsGuard(tree, guard) {
 			return errors.New("etcd would start with a part of its files, or with none")
 		}
 	}
@@ -73,7 +73,7 @@ func etcdFilesKept(s *cluster.Replica, label string) bool {
 		if walDir != "" {
 			walDir = filepath.Join(walDir, name)
 		}
-		if stock.Holds(s.Host.Tree(), filepath.Join(s.Flags.DataDir, name), walDir, label) {
+		if stocketcd.Holds(s.Host.Tree(), filepath.Join(s.Flags.DataDir, name), walDir, label) {
 			return true
 		}
 	}

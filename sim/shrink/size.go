@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/sim"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/setup"
 )
@@ -50,7 +50,7 @@ func Size(p *plan.Plan) string {
 	var others []string
 	for _, name := range partsOfKind(p, sim.RequestPart) {
 		if name != "load" {
-			others = append(others, verdict.Term(name))
+			others = append(others, skips.Term(name))
 		}
 	}
 	if c.Load.Rate > 0 && (p.Has("load") || c.Kind == setup.KindLiveness) {

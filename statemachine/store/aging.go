@@ -11,7 +11,7 @@ import (
 // Superseded versions are rarely read once watchers have received them, so their small values age
 // out of memory. A block starts aging when half of it is superseded versions with such values. When
 // the aging blocks exceed their limit, the oldest one's values are written to the value files, and
-// a slim block (slim.go) replaces it. A key's newest version never ages out.
+// a slim block (slimblock.go) replaces it. A key's newest version never ages out.
 //
 //	turn: Store.Aging ──> lane: Aging.KeyValues, write ──> turn: Store.Aged
 

@@ -59,7 +59,7 @@ type Any interface {
 	Cursor() Cursor
 	Load(d *codec.Decoder) bool
 	Recount() int64
-	CheckCopies() error
+	CheckConsistency() error
 }
 
 // Table is a set of rows, ordered by key. A lookup takes a row in which only the key is set.

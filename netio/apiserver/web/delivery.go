@@ -80,7 +80,7 @@ func (d *Delivery) Wrote(bytes int) {
 	}
 }
 
-// Progress implements part of serve.Meter.
+// Progress implements part of serve.Transport.
 func (d *Delivery) Progress() (sent int64, blocked bool) {
 	if d.StreamProgress != nil {
 		return d.StreamProgress(), !d.encoding.Load()

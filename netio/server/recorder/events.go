@@ -1,7 +1,7 @@
 package recorder
 
 import (
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -16,7 +16,7 @@ func (r *Recorder) AddEvents(a *inspectpb.ActivityResponse, withOthers bool) {
 	for _, other := range a.GetOthers() {
 		lists[other.GetMember()] = other.GetEvents()
 	}
-	a.Timeline = verdict.Timeline(lists, a.GetMembers())
+	a.Timeline = clusterhealth.Timeline(lists, a.GetMembers())
 }
 
 func (r *Recorder) events() []*inspectpb.Event {

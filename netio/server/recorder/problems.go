@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/health"
 	"github.com/detcd/detcd/node/inspectpb"
@@ -126,11 +126,11 @@ func (d *diagnosis) addWarning(advice, format string, args ...any) {
 // missing leader.
 func (d *diagnosis) checkHistory() {
 	for _, id := range d.status.ForeignPeers {
-		d.found = append(d.found, verdict.OtherHistory(d.memberName(uint64(id))))
+		d.found = append(d.found, clusterhealth.OtherHistory(d.memberName(uint64(id))))
 	}
 	for _, m := range d.members {
 		if m.GetOtherCluster() {
-			d.found = append(d.found, verdict.OtherCluster(d.memberName(m.GetId())))
+			d.found = append(d.found, clusterhealth.OtherCluster(d.memberName(m.GetId())))
 		}
 	}
 }
@@ -229,14 +229,14 @@ var healthAdvice = map[health.Cause]string{
 	node.ReadStalled: "Check the disks of the data directory and the WAL, and competing I/O.",
 }
 
-// checkHealth reports the member's health, unless "No leader" already covers it. Package verdict
+// checkHealth reports the member's health, unless "No leader" already covers it. Package clusterhealth
 // parses the cause from the text.
 func (d *diagnosis) checkHealth() {
 	cause := d.status.Health.Cause
 	if cause == node.Healthy || cause == node.NoQuorum && d.leaderless() {
 		return
 	}
-	d.addUrgent(healthAdvice[cause], verdict.UnhealthyPrefix+"%s): %s.", cause, cause.Description())
+	d.addUrgent(healthAdvice[cause], clusterhealth.UnhealthyPrefix+"%s): %s.", cause, cause.Description())
 }
 
 func (d *diagnosis) memberName(id uint64) string {

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/netio/verdict"
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -15,11 +15,11 @@ import (
 func (r *Recorder) Verdict(a *inspectpb.ActivityResponse) *inspectpb.Verdict {
 	status := r.source.Driver.Status()
 	problems := allProblems(a)
-	self := verdict.Response{
+	self := clusterhealth.Response{
 		ID: uint64(status.ID), Activity: a,
 		Status: &pb.StatusResponse{Leader: uint64(status.Leader)},
 	}
-	v := verdict.Of([]verdict.Response{self}, problems)
+	v := clusterhealth.Of([]clusterhealth.Response{self}, problems)
 	return &inspectpb.Verdict{
 		State:    string(v.State),
 		Summary:  &inspectpb.Problem{Text: v.Text, Advice: v.Advice, Urgent: v.Urgent},

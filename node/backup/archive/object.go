@@ -7,7 +7,7 @@
 //	HISTORY/etcd/INDEX-rREVISION-TIME.db      etcd snapshot file, for etcdutl
 //
 // In bucket format 2, the names of full backups and log segments continue with -pPREV-iID-wWRITER.
-// These link each object to its predecessor: see links.go. One series can have both formats.
+// These link each object to its predecessor: see chain.go. One series can have both formats.
 //
 // A name contains the Point at which its object ends. So a listing shows the restorable intervals
 // without an encryption key, and there is no index to maintain. Objects are immutable. Two leaders

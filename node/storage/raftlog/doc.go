@@ -15,7 +15,7 @@
 //     write began. It follows the entries, so its commit index is never ahead of them.
 //   - A new commit index alone causes no write. After a restart it may lag; see AfterCommitSync.
 //   - Entries may be released: put into Storage before they are durable. Raft applies them once
-//     they are committed: see runahead.go. They stay in memory until they are durable.
+//     they are committed: see earlyapply.go. They stay in memory until they are durable.
 //   - The watermark is written after the WAL's fsync, so it never claims more than is durable. Its
 //     file is synced later, and no response waits for that.
 //   - A failed write or fsync halts the member. It is never retried.

@@ -20,7 +20,7 @@
 // stream asks for one with complete values.
 //
 // The member decides when to send a snapshot, and passes it to Raft
-// (node/storage/transfers.go).
+// (node/storage/snapshottransfers.go).
 //
 // The messages, with little-endian numbers:
 //

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/node/core"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
@@ -46,7 +46,7 @@ func newBalancer(c *client.Clients, endpoints func() []*cluster.Replica) *balanc
 		isOpen:     func() bool { return false },
 		closeWatch: func() {},
 	}
-	b.check = verdict.AllEndpoints
+	b.check = skips.AllEndpoints
 	b.deadline = callTimeout
 	b.retries = true
 	b.WatchRequiresLeader = true
@@ -96,7 +96,7 @@ func (b *balancer) call(what string, idempotent bool, send func(done func(error)
 				return
 			}
 			unknown := b.steps == step && b.installed && errors.Is(err, rpctypes.ErrGRPCTimeout)
-			if b.check.SkipIf(&b.Run.Counts, unknown, verdict.WriteInSnapshot) {
+			if b.check.SkipIf(&b.Run.Counts, unknown, skips.WriteInSnapshot) {
 				b.steps++
 				b.nextRound()
 				return

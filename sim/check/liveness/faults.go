@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -167,6 +167,6 @@ func (c *healthyQuorum) isErratic(s *cluster.Replica) bool {
 		return false
 	}
 	loses := c.Effects.Has(s.Host, effect.LossyLink, effect.NoisyLink)
-	return verdict.ErraticMember.If(&c.Counts, loses) ||
-		verdict.SlowConnection.If(&c.Counts, slices.ContainsFunc(effects, delaysOneClass))
+	return skips.ErraticMember.If(&c.Counts, loses) ||
+		skips.SlowConnection.If(&c.Counts, slices.ContainsFunc(effects, delaysOneClass))
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
@@ -119,7 +119,7 @@ func (k *keeper) handleResult(sentAt time.Duration, err error) {
 	k.problem = fmt.Sprintf("has called LeaseKeepAlive at %s: %v",
 		linearizability.FormatTime(int64(sentAt)), err)
 	if err != nil {
-		if verdict.RefusedProbe.If(&k.Run.Counts, k.mayRefuse(err)) {
+		if skips.RefusedProbe.If(&k.Run.Counts, k.mayRefuse(err)) {
 			k.bound = false
 		}
 		k.reconnect(reconnectPause)
@@ -131,7 +131,7 @@ func (k *keeper) handleResult(sentAt time.Duration, err error) {
 		return
 	}
 	if k.bound && !k.several && !k.distant {
-		verdict.ShortLease.Pass(&k.Run.Counts)
+		skips.ShortLease.Pass(&k.Run.Counts)
 	}
 	k.renewedAt = k.Run.World.Now()
 	k.requestedAt = sentAt

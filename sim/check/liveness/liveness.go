@@ -27,7 +27,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
@@ -138,11 +138,11 @@ func (c *healthyQuorum) startBalancer() {
 
 // countVerdict counts a run once, however often its core has settled.
 func (c *healthyQuorum) countVerdict() {
-	if c.Counts.Verdicts[string(verdict.CoreLiveness)] == 0 {
-		verdict.CoreLiveness.Pass(&c.Counts)
+	if c.Counts.Verdicts[string(skips.CoreLiveness)] == 0 {
+		skips.CoreLiveness.Pass(&c.Counts)
 	}
-	if c.faultyMembers() > 0 && c.Counts.Verdicts[string(verdict.FaultyOutsider)] == 0 {
-		verdict.FaultyOutsider.Pass(&c.Counts)
+	if c.faultyMembers() > 0 && c.Counts.Verdicts[string(skips.FaultyOutsider)] == 0 {
+		skips.FaultyOutsider.Pass(&c.Counts)
 	}
 }
 
@@ -296,8 +296,8 @@ func (c *healthyQuorum) adapt() {
 
 	for _, s := range c.outsiders() {
 		leads := s.Process.Role == core.Leader && now-c.ledSince > 2*c.Setup.ElectionTimeout()
-		if leads && c.isErratic(s) || verdict.HungCompaction.If(&c.Counts, c.cannotCompact(s)) ||
-			verdict.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
+		if leads && c.isErratic(s) || skips.HungCompaction.If(&c.Counts, c.cannotCompact(s)) ||
+			skips.NoPreVote.If(&c.Counts, c.Setup.Node.DisablePreVote && c.campaigns(s)) {
 			c.Story.Highlight("the operator stops %s", s.Name)
 			s.Crash(false)
 			c.noteChange()
@@ -317,9 +317,9 @@ func (c *healthyQuorum) checkBalancer() {
 	}
 	c.processes = running
 	failed := c.guaranteedFrom != 0 && c.balancer.failedFrom >= c.guaranteedFrom
-	if failed && !verdict.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) {
+	if failed && !skips.SeveralFaulty.If(&c.Counts, c.faultyMembers() > 1) {
 		distant := slices.Contains(c.distant, c.Leader()) && c.isFaulty(c.Leader())
-		if verdict.DistantLeader.If(&c.Counts, distant) {
+		if skips.DistantLeader.If(&c.Counts, distant) {
 			c.guaranteedFrom = c.balancer.failedFrom + 1 // each failed call is judged by its own leader
 			return
 		}
@@ -339,8 +339,8 @@ func (c *healthyQuorum) checkKeeper() {
 	if !k.isLost() {
 		return
 	}
-	if verdict.SeveralFaulty.If(&c.Counts, k.several) ||
-		verdict.DistantLeader.If(&c.Counts, k.distant) {
+	if skips.SeveralFaulty.If(&c.Counts, k.several) ||
+		skips.DistantLeader.If(&c.Counts, k.distant) {
 		k.release()
 		return
 	}
@@ -374,7 +374,7 @@ func (c *healthyQuorum) mustHandOver(s *cluster.Replica) bool {
 func (c *healthyQuorum) owes(p *probe) bool {
 	leader := c.Leader()
 	cut := leader != nil && c.isFaulty(leader) && c.isOutOfReach(leader, p.replica)
-	if verdict.CutFromLeader.If(&c.Counts, cut) {
+	if skips.CutFromLeader.If(&c.Counts, cut) {
 		p.exemptAt = c.World.Now()
 		return false
 	}
@@ -459,7 +459,7 @@ func (c *healthyQuorum) observe() (decided bool) {
 		if deposed && c.isFaulty(leader.Replica) {
 			return false // it has handed over, or lost its quorum
 		}
-		if c.changedAt > began || verdict.LateTerm.If(&c.Counts, deposed && ahead) {
+		if c.changedAt > began || skips.LateTerm.If(&c.Counts, deposed && ahead) {
 			c.guaranteedFrom = 0
 			return false
 		}

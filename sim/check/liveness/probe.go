@@ -15,7 +15,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	simcounts "github.com/detcd/detcd/sim/report/counts"
@@ -29,7 +29,7 @@ type probe struct {
 	replica     *cluster.Replica
 	key         []byte
 	cancelWatch func()
-	check       verdict.Check
+	check       skips.Check
 	deadline    time.Duration // of each step
 	ttl         int64         // of its lease, in seconds
 	retries     bool          // see client.Connection.Retries
@@ -76,7 +76,7 @@ func newProbe(c *client.Clients, s *cluster.Replica, deadline time.Duration) *pr
 func newSession(c *client.Clients, name string, id int, key string) *probe {
 	p := &probe{
 		Session:     c.AddSession(name, client.SessionIDs+id),
-		check:       verdict.CoreRequest,
+		check:       skips.CoreRequest,
 		deadline:    client.FaultFreeWithin,
 		ttl:         3600,
 		key:         []byte(probeGroup + "/" + key),
@@ -156,7 +156,7 @@ func (p *probe) step(what string, next func()) (done func(error)) {
 		p.problem = fmt.Sprintf("cannot %s (from %s to %s): %v", what,
 			linearizability.FormatTime(int64(began)), linearizability.FormatTime(p.Run.Now()), err)
 		p.problemOps = slices.Clone(p.ops)
-		if !p.check.SkipIf(counts, p.mayRefuse(err), verdict.RefusedProbe) {
+		if !p.check.SkipIf(counts, p.mayRefuse(err), skips.RefusedProbe) {
 			p.failedAt = p.Run.World.Now()
 			p.failedFrom = began
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/quota"
 	"github.com/detcd/detcd/node/space"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -211,7 +211,7 @@ func (c *healthyQuorum) checkUnchanged(d time.Duration) {
 			}
 		}
 	}
-	verdict.EqualMembers.Pass(&c.Counts)
+	skips.EqualMembers.Pass(&c.Counts)
 }
 
 // checkEachServes waits until a patient client has finished a new round at each running member.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/storage/wal"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -54,7 +54,7 @@ func (l *Ledger) MayWipe(s *cluster.Replica) bool {
 }
 
 func (l *Ledger) admit(survivable bool) bool {
-	return !verdict.Unsurvivable.If(&l.checks.Counts, !survivable)
+	return !skips.Unsurvivable.If(&l.checks.Counts, !survivable)
 }
 
 // couldBootstrap reports whether a member's flags could begin a second history after a wipe. That
@@ -121,5 +121,5 @@ func (l *Ledger) MayRevert(s *cluster.Replica, has, old *wal.Summary) bool {
 				log.End().Term >= has.Term
 		}
 	}
-	return !verdict.UnsafeOldCopy.If(&c.Counts, !safe) && l.MayDamage(s)
+	return !skips.UnsafeOldCopy.If(&c.Counts, !safe) && l.MayDamage(s)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/shadow"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/scenario"
@@ -83,8 +83,8 @@ func Migrate(r *scenario.Run) {
 			Lane: m.Replica.Host.LaneApart("follow", time.Millisecond, 30*time.Millisecond)}
 	})
 	p.addChecks()
-	verdict.SuccessorCluster.If(&r.Counts, true)
-	verdict.Check("move").Pass(&r.Counts)
+	skips.SuccessorCluster.If(&r.Counts, true)
+	skips.Check("move").Pass(&r.Counts)
 	p.run()
 	p.report()
 }

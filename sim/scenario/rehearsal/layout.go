@@ -9,7 +9,7 @@ import (
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/node/storage/legacytest"
-	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/scenario/stocketcd"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -59,7 +59,7 @@ func upgradeLayout(b *bench) {
 		return
 	}
 	b.repeat(func() error {
-		served, err := stock.Start(b.tree, dataDir, b.flags.WALDir)
+		served, err := stocketcd.Start(b.tree, dataDir, b.flags.WALDir)
 		b.require(!served && err == nil, invariantKept, "etcd starts in the directory: %v", err)
 		return b.start()
 	})

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/detcd/detcd/node/storage/datadir"
-	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/scenario/stocketcd"
 )
 
 // misplacements put files where they do not belong. Each requires a refusal, if any, and then
@@ -18,7 +18,7 @@ var misplacements = []func(*bench){
 		b.flags.DataDir = nested
 	},
 	func(b *bench) { // the same beside a member, which takes precedence
-		b.must(stock.Restore(b.tree, filepath.Join(dataDir, datadir.NestedName), "", etcdLabel))
+		b.must(stocketcd.Restore(b.tree, filepath.Join(dataDir, datadir.NestedName), "", etcdLabel))
 	},
 	func(b *bench) { // a copy of the segments
 		if b.flags.WALDir != "" {
@@ -28,7 +28,7 @@ var misplacements = []func(*bench){
 		}
 	},
 	func(b *bench) { // the --wal-dir of an etcd
-		b.must(stock.Restore(b.tree, elsewhere, elsewhere, etcdLabel))
+		b.must(stocketcd.Restore(b.tree, elsewhere, elsewhere, etcdLabel))
 		right := b.flags.WALDir
 		b.flags.WALDir = elsewhere
 		b.refuses(b.start, "Give detcd a separate --wal-dir")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/check"
-	"github.com/detcd/detcd/sim/check/verdict"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -91,7 +91,7 @@ func Play(c *check.Checks) {
 		name = r.name
 		c.Story.Say("the operator rehearses %s on a copy of %s", name, s)
 		r.play(b)
-		verdict.Rehearsal.Pass(&c.Counts)
+		skips.Rehearsal.Pass(&c.Counts)
 		reset()
 		*b = initial
 	}

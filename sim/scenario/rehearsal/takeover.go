@@ -8,7 +8,7 @@ import (
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
-	"github.com/detcd/detcd/sim/scenario/stock"
+	"github.com/detcd/detcd/sim/scenario/stocketcd"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -20,7 +20,7 @@ func (b *bench) restoreAsEtcd(overDetcd bool) bool {
 	if !overDetcd {
 		b.wipe()
 	}
-	b.must(stock.Restore(b.tree, dataDir, b.flags.WALDir, etcdLabel))
+	b.must(stocketcd.Restore(b.tree, dataDir, b.flags.WALDir, etcdLabel))
 	b.etcd = &boot.Etcd{Restoration: b.restoration(file), Restored: true, WALDir: b.flags.WALDir,
 		Close: func() error { return nil }}
 	return file != nil
@@ -49,14 +49,14 @@ func takeOver(b *bench) {
 		freeze(b) // the operator has chosen to restore this state
 	}
 	b.repeat(func() error {
-		b.require(stock.Holds(b.tree, dataDir, b.flags.WALDir, etcdLabel) ||
+		b.require(stocketcd.Holds(b.tree, dataDir, b.flags.WALDir, etcdLabel) ||
 			datadir.IsGuard(b.tree, filepath.Join(memberDir, "snap", "db")), invariantKept,
 			"etcd would start with a part of its files, or with none")
 		return b.start()
 	})
 	b.holds(dataDir, b.flags.WALDir)
 	kept := filepath.Join(dataDir, "etcd-before")
-	b.require(stock.Holds(b.tree, kept, b.keptWAL("etcd-before"), etcdLabel), invariantKept,
+	b.require(stocketcd.Holds(b.tree, kept, b.keptWAL("etcd-before"), etcdLabel), invariantKept,
 		"the files of etcd are gone")
 }
 
@@ -83,7 +83,7 @@ var unsafeTakeovers = []struct {
 	{"its member was removed", false, func(b *bench) { b.etcd.Identity.Self++ }},
 	{"detcdutl import", false, func(b *bench) { b.machine.noSwap = true }},
 	{"start without --wal-dir", false, func(b *bench) {
-		b.must(stock.Restore(b.tree, dataDir, "", etcdLabel))
+		b.must(stocketcd.Restore(b.tree, dataDir, "", etcdLabel))
 		b.etcd.WALDir = walDir
 	}},
 }

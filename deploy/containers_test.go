@@ -325,7 +325,8 @@ func TestKubernetes_TheDrillUsesTheClientsService(t *testing.T) {
 	}
 }
 
-// kubeadm's manifest has one container, by the name etcd. What it tells it is tried in internal/e2e.
+// kubeadm's manifest has one container, by the name etcd. What it tells it is tried in
+// internal/e2e.
 func TestKubeadm_ThePatchExchangesTheImage(t *testing.T) {
 	pod := documents(t, "kubeadm/etcd0+strategic.yaml")["Pod/etcd"]
 	containers := pod.list("spec", "containers")

@@ -18,9 +18,9 @@ type Timestamp struct {
 	Time  int64
 }
 
-// CommittedLog is the committed log, replayed by package model: every key change, compaction and response,
-// with its time. Clients' observations are checked against it. Only the log comes from members, and
-// packages replicas and requests check the log itself.
+// CommittedLog is the committed log, replayed by package model: every key change, compaction and
+// response, with its time. Clients' observations are checked against it. Only the log comes from
+// members, and packages replicas and requests check the log itself.
 //
 // A position is a request's zero-based offset in the whole log. It
 // differs from Applied.Position, which is relative to an entry.
@@ -60,9 +60,9 @@ func EventKeyOf(e *mvccpb.Event) EventKey {
 	return EventKey{e.GetKv().GetModRevision(), string(e.GetKv().GetKey()), e.GetType()}
 }
 
-// NewCommittedLog replays the log, which must be in order. firstApplied returns when the first member
-// applied an entry, and must increase with the index. A request's changes may be visible from then
-// on, and not before.
+// NewCommittedLog replays the log, which must be in order. firstApplied returns when the first
+// member applied an entry, and must increase with the index. A request's changes may be visible
+// from then on, and not before.
 func NewCommittedLog(log []Applied, firstApplied func(index uint64) Timestamp) *CommittedLog {
 	t := &CommittedLog{log: log}
 	state := model.New()
@@ -148,7 +148,9 @@ func (t *CommittedLog) RevisionOf(state int) int64 {
 }
 
 // RevisionByTime returns the latest revision that was visible by a true time.
-func (t *CommittedLog) RevisionByTime(time int64) int64 { return t.RevisionOf(t.AppliedByTime(time)) }
+func (t *CommittedLog) RevisionByTime(time int64) int64 {
+	return t.RevisionOf(t.AppliedByTime(time))
+}
 
 // AppliedByTime is AppliedByStamp for a true time.
 func (t *CommittedLog) AppliedByTime(time int64) int {

@@ -51,7 +51,8 @@ func (c *comparison) add(field, got, want string) {
 
 func (c *comparison) compareMessages(path string, got, want protoreflect.Message) {
 	if got.Descriptor() != want.Descriptor() {
-		c.add(strings.TrimSuffix(path, "."), FormatMessage(got.Interface()), FormatMessage(want.Interface()))
+		c.add(strings.TrimSuffix(path, "."), FormatMessage(got.Interface()),
+			FormatMessage(want.Interface()))
 		return
 	}
 	fields := want.Descriptor().Fields()

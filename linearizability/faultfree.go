@@ -1,7 +1,7 @@
 package linearizability
 
-// FaultFreePeriod is a fault-free period with one leader that all members know. In it, requests and pending
-// work complete in bounded time. Times are true times, in nanoseconds.
+// FaultFreePeriod is a fault-free period with one leader that all members know. In it, requests and
+// pending work complete in bounded time. Times are true times, in nanoseconds.
 type FaultFreePeriod struct {
 	From, To int64
 	// MaxLatency is the latency bound.

@@ -100,7 +100,8 @@ func writeMessage(b *strings.Builder, m proto.Message) {
 		}
 		b.WriteByte(')')
 	case *mvccpb.Event:
-		fmt.Fprintf(b, "%v %s@%d", r.GetType(), FormatKey(r.GetKv().GetKey()), r.GetKv().GetModRevision())
+		fmt.Fprintf(b, "%v %s@%d", r.GetType(), FormatKey(r.GetKv().GetKey()),
+			r.GetKv().GetModRevision())
 	default:
 		writeResponse(b, m)
 	}

@@ -50,8 +50,8 @@ func (m *Member) TimeToLive(id int64, done func(t lease.TTL, err error)) {
 	m.leaseClient.TimeToLive(id, done)
 }
 
-// LeaseDeadlines returns the lease deadlines in arbitrary order. Only the leader has them. It takes O(n)
-// time. Call it within a turn.
+// LeaseDeadlines returns the lease deadlines in arbitrary order. Only the leader has them. It takes
+// O(n) time. Call it within a turn.
 func (m *Member) LeaseDeadlines() []lease.Deadline { return m.leaseLeader.Deadlines() }
 
 // Propose submits a request to the Raft log, and takes ownership of it. It chooses the id of a
@@ -79,8 +79,8 @@ func (m *Member) ChangeMembers(c membership.Change, done func(core.Applied, erro
 	m.changes.Request(c, done)
 }
 
-// TransferLeadership transfers leadership to a member. It works only on the leader. done is called in this
-// turn or a later one, with nil once that member leads.
+// TransferLeadership transfers leadership to a member. It works only on the leader. done is called
+// in this turn or a later one, with nil once that member leads.
 func (m *Member) TransferLeadership(to port.MemberID, done func(error)) {
 	m.leaderTransfers.Request(to, done)
 }

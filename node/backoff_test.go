@@ -62,7 +62,8 @@ type unsynced struct {
 }
 
 func (f unsynced) WriteAt(p []byte, off int64) (int, error) {
-	if most := f.testMember.valuesMost; most > 0 && f.testMember.bytesOf("values-")+int64(len(p)) > most {
+	if most := f.testMember.valuesMost; most > 0 &&
+		f.testMember.bytesOf("values-")+int64(len(p)) > most {
 		return 0, port.ErrNoSpace
 	}
 	return f.File.WriteAt(p, off)

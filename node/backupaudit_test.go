@@ -42,7 +42,8 @@ func TestUploader_ElectionsCauseNoFullBackup(t *testing.T) {
 		c.wantSpans(1)
 		l.wantFailing("", "")
 		if found := c.catalog(); len(found.FullBackups) != 1 || len(found.EtcdSnapshots) != 1 {
-			t.Errorf("format %d: the bucket has %v and %v", version, found.FullBackups, found.EtcdSnapshots)
+			t.Errorf("format %d: the bucket has %v and %v", version, found.FullBackups,
+				found.EtcdSnapshots)
 		}
 	}
 }

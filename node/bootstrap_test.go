@@ -119,7 +119,8 @@ func TestUninitialized_IsSilentUntilItIsDecided(t *testing.T) {
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		kind := wire.Kind(payload)
 		if from == 3 && kind != wire.KindProbe && kind != wire.KindProbeResp {
-			t.Errorf("an uninitialized member sends a message of kind %s", wire.MessageKind(payload))
+			t.Errorf("an uninitialized member sends a message of kind %s",
+				wire.MessageKind(payload))
 		}
 		return to == 3 && kind == wire.KindProbeResp // nobody answers
 	}

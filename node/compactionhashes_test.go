@@ -27,7 +27,8 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want = append(want, integrity.CompactionHash{Revision: at, Compacted: compacted, Hash: hash})
+		want = append(want,
+			integrity.CompactionHash{Revision: at, Compacted: compacted, Hash: hash})
 		l.apply(compact(at, false))
 		c.until("all have hashed it", func() bool {
 			for _, s := range c.members {
@@ -42,7 +43,8 @@ func TestPointHashes_TheLastTenAreRemembered(t *testing.T) {
 	for _, s := range c.members {
 		status := s.member.Status()
 		for i, p := range want {
-			if got, known := status.CompactionHash(p.Revision); known != (i >= 2) || known && got != p {
+			if got, known := status.CompactionHash(p.Revision); known != (i >= 2) ||
+				known && got != p {
 				t.Errorf("member %d has %v, %t for %v", s.id, got, known, p)
 			}
 		}

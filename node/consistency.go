@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// CheckConsistency compares each cache, index and counter of the member with its source, and returns
-// the first difference. It scans the state, and is meant for the simulator. Call it after a turn,
-// while no lane runs a job. It changes nothing.
+// CheckConsistency compares each cache, index and counter of the member with its source, and
+// returns the first difference. It scans the state, and is meant for the simulator. Call it after a
+// turn, while no lane runs a job. It changes nothing.
 func (m *Member) CheckConsistency() error {
 	if m.env.Err() != nil || m.bootstrap != nil || m.env.Stopping() || m.log.Closing() {
 		return nil

@@ -76,7 +76,9 @@ func (s *testMember) ThinOut(n int)                { s.thinOut(n) }
 func (s *testMember) Propose(r *pb.InternalRaftRequest)            { s.propose(r) }
 func (s *testMember) Apply(r *pb.InternalRaftRequest) core.Applied { return s.apply(r) }
 
-func (s *testMember) Changed(kind logentry.MemberChangeKind, id port.MemberID) { s.changed(kind, id) }
+func (s *testMember) Changed(kind logentry.MemberChangeKind, id port.MemberID) {
+	s.changed(kind, id)
+}
 
 // Change begins a change of the members. come says whether it is answered.
 func (s *testMember) Change(kind logentry.MemberChangeKind, id port.MemberID) (come func() bool) {

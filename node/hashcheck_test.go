@@ -182,7 +182,8 @@ func TestComparison_ALeaderThatDiffersHaltsOnce(t *testing.T) {
 	l := c.elect(1)
 	c.until("it proposes the alarm", func() bool { return l.member.Status().PendingProposals > 0 })
 	l.turn(func() { l.member.ReportedRemoved(2) })
-	if !errors.Is(l.failed, membership.ErrRemoved) || !errors.Is(l.member.Status().Failed, membership.ErrRemoved) {
+	if !errors.Is(l.failed, membership.ErrRemoved) ||
+		!errors.Is(l.member.Status().Failed, membership.ErrRemoved) {
 		t.Errorf("the member halted again, with %v", l.failed)
 	}
 }

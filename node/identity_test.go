@@ -62,7 +62,8 @@ func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 			if survivor.failed != nil || survivor.member.machine.Published().DataHash() != hash {
 				t.Fatalf("the survivor's data has changed, or it has failed: %v", survivor.failed)
 			}
-			if got := survivor.member.Status().ForeignPeers; len(got) == 0 || !survivor.saysApart() {
+			if got := survivor.member.Status().ForeignPeers; len(got) == 0 ||
+				!survivor.saysApart() {
 				t.Errorf("the survivor reports the foreign peers %v", got)
 			}
 			for _, s := range c.members[1:] {

@@ -43,7 +43,8 @@ type Progress struct {
 	Last uint64
 	// OpenChanges counts the membership changes that are durable, but not known to be committed.
 	OpenChanges int
-	// Departing counts the removed members whose last entry (statemachine.DepartureDone) is not applied.
+	// Departing counts the removed members whose last entry (statemachine.DepartureDone) is not
+	// applied.
 	Departing int
 }
 
@@ -70,7 +71,8 @@ func (m *Member) MatchIndexes() map[port.MemberID]uint64 {
 	return matches
 }
 
-// FileAccounting are a member's records of its files, on which it bases retention and garbage collection.
+// FileAccounting are a member's records of its files, on which it bases retention and garbage
+// collection.
 type FileAccounting struct {
 	// Segments are the WAL's files, oldest first. SnapshotBytes is the size of the latest snapshot.
 	Segments      []wal.SegmentInfo
@@ -84,8 +86,8 @@ type FileAccounting struct {
 	ValuesInFiles int64
 }
 
-// FileAccounting returns the records that the simulator compares with the disks. Call it while no lane runs
-// a job. The files match only while none has one queued.
+// FileAccounting returns the records that the simulator compares with the disks. Call it while no
+// lane runs a job. The files match only while none has one queued.
 func (m *Member) FileAccounting() FileAccounting {
 	b := FileAccounting{
 		Segments:      m.log.Segments(),

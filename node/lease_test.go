@@ -227,7 +227,8 @@ func TestLease_ANewLeaseGetsNoCheckpointOfTheOldOne(t *testing.T) {
 			l.apply(grant(8, 100)) // its checkpoint is in the same request
 			c.run(10*time.Second - 2*tick)
 			c.lose = func(from, _ port.MemberID, payload []byte) bool { return from == 1 && isAppend(payload) }
-			first, second := c.testMember(2).propose(revoke(7)), c.testMember(2).propose(grant(7, one.newTTL))
+			first, second := c.testMember(2).propose(revoke(7)),
+				c.testMember(2).propose(grant(7, one.newTTL))
 			if c.run(10 * time.Millisecond); one.waits {
 				l.propose(put("a", 0))
 				l.propose(put("b", 0))

@@ -238,8 +238,8 @@ func (m *Member) Gone(peer port.MemberID) {
 	}
 }
 
-// PeerConnected handles a peer's handshake. The network calls it before delivering any message from that
-// peer's process.
+// PeerConnected handles a peer's handshake. The network calls it before delivering any message from
+// that peer's process.
 func (m *Member) PeerConnected(from port.MemberID, f port.Formats) {
 	if m.env.Err() != nil || m.log.Closing() {
 		return

@@ -216,7 +216,8 @@ func TestMember_LogsNothingThatOnlyRaftUnderstands(t *testing.T) {
 	c := newCluster(t, 3, func(c *core.Config) { c.Limits.RunAheadBytes = 1 })
 	l := c.elect(2)
 	c.run(tick)
-	c.testMember(3).stall(tick) // it learns of the commit and of a new term while it writes the entry
+	c.testMember(3).stall(
+		tick) // it learns of the commit and of a new term while it writes the entry
 	l.apply(put("a", 0))
 	c.elect(1)
 	c.run(time.Second)

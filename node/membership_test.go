@@ -48,7 +48,8 @@ func TestMembership_AStoredConfigurationIsNotBelieved(t *testing.T) {
 	c := newCluster(t, 3, keepLittle)
 	l, f := c.elect(1).raised(), c.testMember(3)
 	f.cut = true
-	l.member.machine.SetConfState(core.EncodeConfState(&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}))
+	l.member.machine.SetConfState(
+		core.EncodeConfState(&raftpb.ConfState{Voters: []uint64{1, 2, 3, 4}}))
 	l.outpace()
 	f.cut = false
 	c.until("3 is level", level(l, f))

@@ -176,7 +176,8 @@ func TestUploaded_ASeriesSpansTheFormatUpgrade(t *testing.T) {
 		restoresAs(t, c, offline.RecoveryTarget{Revision: revision + 1}, revision+1)
 	}
 	found, err := lastHistory(t, c).Verify(offline.Resources{})
-	if err != nil || len(found.Bad) > 0 || len(found.Intervals) != 1 || len(found.Intervals[0].FullBackups) != 2 {
+	if err != nil || len(found.Bad) > 0 || len(found.Intervals) != 1 ||
+		len(found.Intervals[0].FullBackups) != 2 {
 		t.Errorf("got %+v, error %v; want one interval with two full backups", found, err)
 	}
 }
@@ -210,7 +211,8 @@ func TestUploaded_AClockThatWasWrongAtAnotherTime(t *testing.T) {
 				restoresAs(t, c, offline.RecoveryTarget{Time: at}, revision)
 				return
 			}
-			_, _, err := lastHistory(t, c).StateAt(offline.RecoveryTarget{Time: at}, store.External{})
+			_, _, err := lastHistory(t, c).StateAt(offline.RecoveryTarget{Time: at},
+				store.External{})
 			if err == nil ||
 				!strings.Contains(err.Error(), fmt.Sprintf("after revision %d ", revision)) {
 				t.Errorf("revision %d is not offered: error %v", revision, err)

@@ -42,7 +42,8 @@ func TestUploaded_AFollowersClockThatWasAhead(t *testing.T) {
 			l.Overwrites(1)
 			c.Run(time.Minute)
 		}
-		at, revision := offline.RecoveryTarget{Time: l.Date().Add(-time.Second)}, l.View().Revision()
+		at, revision := offline.RecoveryTarget{Time: l.Date().Add(-time.Second)},
+			l.View().Revision()
 		l.Overwrites(1)
 		c.SetAway(false)
 		c.Run(time.Minute)

@@ -125,7 +125,8 @@ func restoresInTwiceTheSpace(t *testing.T, c *node.Cluster, baseRevision, member
 	l.Ships()
 
 	from := lastHistory(t, c)
-	if newest := from.Catalog.FullBackups[len(from.Catalog.FullBackups)-1]; newest.Revision != baseRevision {
+	if newest := from.Catalog.FullBackups[len(
+		from.Catalog.FullBackups)-1]; newest.Revision != baseRevision {
 		t.Fatalf("the last full backup is at %v", newest)
 	}
 	disk := world.NewDisk()

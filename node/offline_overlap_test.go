@@ -43,7 +43,8 @@ func TestUploaded_ANewRecipientIsNoFork(t *testing.T) {
 	l.Ships()
 	from := listedFrom(t, c, 1)
 	from.Bucket = bucket
-	if _, _, err := from.StateAt(offline.RecoveryTarget{Revision: 5}, store.External{}); err != nil {
+	if _, _, err := from.StateAt(offline.RecoveryTarget{Revision: 5},
+		store.External{}); err != nil {
 		t.Error(err)
 	}
 }
@@ -75,7 +76,8 @@ func TestUploaded_ALaterUploadForAnotherKeyIsAFork(t *testing.T) {
 	l.Ships()
 	from := listedFrom(t, c, 1)
 	from.Bucket = bucket
-	if _, _, err := from.StateAt(offline.RecoveryTarget{Revision: 5}, store.External{}); err == nil {
+	if _, _, err := from.StateAt(offline.RecoveryTarget{Revision: 5},
+		store.External{}); err == nil {
 		t.Error("the clone's state was restored")
 	}
 }

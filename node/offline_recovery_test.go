@@ -19,7 +19,8 @@ func TestForceNewCluster_CommitsAnOpenChange(t *testing.T) {
 	c.TestMember(2).Kill()
 	c.Until("the removal is given up", one.Change(logentry.Remove, 2))
 	one.Kill()
-	if _, changed, err := offline.ForceNewCluster(one.Config(), one.Ports()); !changed || err != nil {
+	if _, changed, err := offline.ForceNewCluster(one.Config(), one.Ports()); !changed ||
+		err != nil {
 		t.Fatalf("changed: %v, error %v", changed, err)
 	}
 	one.Open()
@@ -62,7 +63,8 @@ func TestForceNewCluster_KeepsWhatWasAcknowledged(t *testing.T) {
 		t.Error("the put is lost")
 	}
 	two.Kill()
-	if _, changed, err := offline.ForceNewCluster(two.Config(), two.Ports()); changed || err != nil {
+	if _, changed, err := offline.ForceNewCluster(two.Config(), two.Ports()); changed ||
+		err != nil {
 		t.Fatalf("a second time: changed: %v, error %v", changed, err)
 	}
 	two.Open()
@@ -80,4 +82,6 @@ func TestForceNewCluster_KeepsWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
-func init() { node.BeginWith, node.WriteBeginning = offline.SetInitialState, offline.WriteInitialData }
+func init() {
+	node.BeginWith, node.WriteBeginning = offline.SetInitialState, offline.WriteInitialData
+}

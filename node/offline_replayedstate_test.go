@@ -34,7 +34,8 @@ func TestRead_WhatIsCertain(t *testing.T) {
 			t.Error(err)
 		}
 		if h.State.Revision() != want || h.Revision != want || len(h.Members) != 3 {
-			t.Errorf("certain %v: revision %d, want %d; %+v", certain, h.Revision, want, h.DataSummary)
+			t.Errorf("certain %v: revision %d, want %d; %+v", certain, h.Revision, want,
+				h.DataSummary)
 		}
 	}
 }

@@ -55,7 +55,8 @@ func TestMember_EndsWhereItsDataIsAnOldCopy(t *testing.T) {
 			c.lose = func(_, _ port.MemberID, p []byte) bool { return wire.Kind(p) == wire.KindLastRun }
 			s.open()
 			// Asked before it hears of any leader, so that what was in the log before can be taken for the answer.
-			asked := []*outcome[core.Applied]{s.propose(put(x.ask+"0", 0)), s.propose(put(x.ask+"1", 0))}
+			asked := []*outcome[core.Applied]{s.propose(put(x.ask+"0", 0)),
+				s.propose(put(x.ask+"1", 0))}
 			for _, testMember := range c.members {
 				if testMember != s {
 					testMember.open()

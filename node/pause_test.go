@@ -178,7 +178,8 @@ func TestStall_AMemberThatIsBehindHasNotGoneOn(t *testing.T) {
 	}
 	c.run(time.Minute)
 	for _, s := range c.members[:2] {
-		if !errors.Is(s.failed, integrity.ErrUndecided) || errors.Is(s.failed, integrity.ErrDiffers) {
+		if !errors.Is(s.failed, integrity.ErrUndecided) ||
+			errors.Is(s.failed, integrity.ErrDiffers) {
 			t.Errorf("member %v has ended with %v", s.id, s.failed)
 		}
 	}

@@ -56,9 +56,9 @@ type Ports struct {
 	// LogFits and StateFits are called during startup with the memory used so far by the entries
 	// after the snapshot, and by the state. An error fails the start. Nil: no limit.
 	LogFits, StateFits func(bytes int64) error
-	// CheckSnapshotMemory is called on SnapshotLane with the total memory of the current state and an incoming
-	// snapshot. An error aborts that transfer; space.ErrMayNotFit does so only if a restart would
-	// free much of that memory. Nil: no limit.
+	// CheckSnapshotMemory is called on SnapshotLane with the total memory of the current state and
+	// an incoming snapshot. An error aborts that transfer; space.ErrMayNotFit does so only if a
+	// restart would free much of that memory. Nil: no limit.
 	CheckSnapshotMemory func(bytes int64) error
 	// Budget returns the current Limits.StoreBytes, without blocking. Nil: it is constant.
 	Budget func() int64

@@ -20,7 +20,9 @@ import (
 // This file has what tests need to bring a cluster into one exact situation.
 
 // change asks for a change of the members, without the strict check.
-func (s *testMember) change(kind logentry.MemberChangeKind, id port.MemberID) *outcome[core.Applied] {
+func (s *testMember) change(
+	kind logentry.MemberChangeKind, id port.MemberID,
+) *outcome[core.Applied] {
 	o := &outcome[core.Applied]{}
 	change := logentry.MemberChange{Kind: kind, Member: logentry.MemberInfo{ID: uint64(id)}}
 	if kind == logentry.AddLearner || kind == logentry.AddVoter {

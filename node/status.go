@@ -45,8 +45,8 @@ type Status struct {
 	Stalled bool
 	// Unsynced counts the applied entries that are durable on a quorum, but not yet on this member.
 	Unsynced uint64
-	// NeedsSpaceAlarm reports that NOSPACE is needed: this member is low on memory, or low on disk space
-	// while the quorum needs it.
+	// NeedsSpaceAlarm reports that NOSPACE is needed: this member is low on memory, or low on disk
+	// space while the quorum needs it.
 	NeedsSpaceAlarm bool
 	// UnpinBelow is 0, or a compaction that older views delay at too high a cost. Their readers must
 	// then end.
@@ -84,11 +84,11 @@ type Status struct {
 	// Corrupt reports that this member's state differs from its peers': an alarm names it, or it
 	// has halted with ErrDiffers.
 	Corrupt bool
-	// CompactionHashes are the hashes of the latest compaction revisions, in order. They must not be
-	// modified.
+	// CompactionHashes are the hashes of the latest compaction revisions, in order. They must not
+	// be modified.
 	CompactionHashes []integrity.CompactionHash
-	// UnhashedRevision is the latest compaction revision that is missing from Points because the store is
-	// large, or 0.
+	// UnhashedRevision is the latest compaction revision that is missing from Points because the
+	// store is large, or 0.
 	UnhashedRevision int64
 	// Transfers are the snapshots that this leader is sending.
 	Transfers []transfer.Progress
@@ -112,9 +112,10 @@ func (m *Member) Status() Status {
 	pinned, oldest := m.machine.PinnedViews()
 	snapshotsFailed, overdue := m.storage.SnapshotFailures()
 	return Status{
-		ID:               m.env.ID(),
-		ClusterID:        m.env.Config().ClusterID,
-		RaftState:        core.RaftState{Term: m.env.Term(), Leader: m.env.Leader(), Role: m.env.Role()},
+		ID:        m.env.ID(),
+		ClusterID: m.env.Config().ClusterID,
+		RaftState: core.RaftState{Term: m.env.Term(), Leader: m.env.Leader(),
+			Role: m.env.Role()},
 		ExpectsLeader:    m.leaderWait.Expected(),
 		Learner:          m.isLearner(),
 		HistoryID:        uint64(m.history.ID()),

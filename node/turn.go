@@ -122,7 +122,8 @@ func (m *Member) tickRaft() {
 
 // campaignAlone starts a sole voter's election without waiting for the timeout.
 func (m *Member) campaignAlone() {
-	if m.env.Leader() != 0 || m.env.Role() != core.Follower || !m.env.SoleVoter() || m.env.Stopping() {
+	if m.env.Leader() != 0 || m.env.Role() != core.Follower || !m.env.SoleVoter() ||
+		m.env.Stopping() {
 		return
 	}
 	m.raft.StartElection(m.env.Logger())

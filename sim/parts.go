@@ -88,9 +88,11 @@ var steadyChecks = []Part{
 
 // catchUpEnding and clientsEnding end the focused runs of those kinds.
 var (
-	catchUpEnding = []Part{weightedPart(1, "damaged stream", CheckPart, (*scenario.Run).DamagesStream),
+	catchUpEnding = []Part{weightedPart(1, "damaged stream", CheckPart,
+		(*scenario.Run).DamagesStream),
 		weightedPart(1, "queued renewals", FaultPart, (*scenario.Run).QueuedRenewals)}
-	clientsEnding = []Part{weightedPart(1, "revoked watch", RequestPart, (*scenario.Run).RevokedWatch)}
+	clientsEnding = []Part{weightedPart(1, "revoked watch", RequestPart,
+		(*scenario.Run).RevokedWatch)}
 )
 
 // restChecks end every kind of run. No member restarts before them, as that would reset whatever a

@@ -174,7 +174,8 @@ func TestPlan_DowngradesAndDefragmentations(t *testing.T) {
 	if r.Failure != nil {
 		t.Fatal(r.Failure)
 	}
-	if r.Counts.Defragmented != 1 || !strings.Contains(strings.ToLower(story.String()), "downgrade") {
+	if r.Counts.Defragmented != 1 ||
+		!strings.Contains(strings.ToLower(story.String()), "downgrade") {
 		t.Errorf("%d members were defragmented in this run:\n%s", r.Counts.Defragmented, &story)
 	}
 }

@@ -72,7 +72,8 @@ func TestStories(t *testing.T) {
 func (s *script) mistell(d *datadriven.TestData) {
 	if len(d.CmdArgs) == 1 {
 		rec := s.r.Clients.Watches[len(s.r.Clients.Watches)-1]
-		rec.Responses = append(rec.Responses[:len(rec.Responses)-2:len(rec.Responses)-2], rec.Responses[len(rec.Responses)-1])
+		rec.Responses = append(rec.Responses[:len(rec.Responses)-2:len(rec.Responses)-2],
+			rec.Responses[len(rec.Responses)-1])
 		return
 	}
 	var op, like int

@@ -12,11 +12,12 @@ import (
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// CertAuthRevision is the AuthRevision of a caller whose credentials, such as a certificate, do not expire
-// with a change of users or roles.
+// CertAuthRevision is the AuthRevision of a caller whose credentials, such as a certificate, do not
+// expire with a change of users or roles.
 const CertAuthRevision = math.MaxUint64
 
-// MemberCaller is the caller of a member's own requests, such as a lease expiry. It has all permissions.
+// MemberCaller is the caller of a member's own requests, such as a lease expiry. It has all
+// permissions.
 var MemberCaller = logentry.Caller{AuthRevision: CertAuthRevision}
 
 // Access checks a caller's permissions in one state. Its errors are etcd's: ErrGRPCUserEmpty for an
@@ -31,13 +32,16 @@ type Access struct {
 }
 
 // Access returns a caller's permissions in this view, which must stay pinned.
-func (v *View) Access(caller logentry.Caller) Access { return newAccess(&v.head, &v.tables, caller) }
+func (v *View) Access(caller logentry.Caller) Access {
+	return newAccess(&v.head, &v.tables, caller)
+}
 
 var markStaleCredentials = mark.Rare(
 	"a caller's credentials predate a password change, or its user is deleted")
 
 func newAccess(h *head, t *tables, caller logentry.Caller) Access {
-	a := Access{tables: t, user: caller.User, unrestricted: !h.auth.enabled || caller == MemberCaller}
+	a := Access{tables: t, user: caller.User, unrestricted: !h.auth.enabled ||
+		caller == MemberCaller}
 	if a.unrestricted {
 		return a
 	}

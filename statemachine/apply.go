@@ -102,11 +102,14 @@ func (m *Machine) Undecided() error { return m.valueErr }
 var markDeniedAtApply = mark.Rare("a request is denied permission at apply time")
 
 // access returns a caller's permissions in the current state.
-func (m *Machine) access(caller logentry.Caller) Access { return newAccess(&m.head, &m.tables, caller) }
+func (m *Machine) access(caller logentry.Caller) Access {
+	return newAccess(&m.head, &m.tables, caller)
+}
 
 // apply applies one request. Without wantResponse it may return nil.
 func (m *Machine) apply(
-	r *pb.InternalRaftRequest, localReadSet *logentry.ReadSet, caller logentry.Caller, wantResponse bool,
+	r *pb.InternalRaftRequest, localReadSet *logentry.ReadSet, caller logentry.Caller,
+	wantResponse bool,
 ) (proto.Message, error) {
 	if r == nil {
 		return nil, errUnknownRequest

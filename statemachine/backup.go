@@ -9,8 +9,9 @@ import (
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
-// BackupProgress is the progress of continuous backup. It is replicated, so that each member can retain
-// the entries that are not uploaded yet, and report their age, without contacting the bucket.
+// BackupProgress is the progress of continuous backup. It is replicated, so that each member can
+// retain the entries that are not uploaded yet, and report their age, without contacting the
+// bucket.
 type BackupProgress struct {
 	// History is the random name of the backup series. If it is empty, all fields are zero.
 	History string

@@ -16,7 +16,8 @@ func TestBackupProgress_FollowsTheNotes(t *testing.T) {
 	markOtherSeries.Expect(t)
 	write := []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("k")}}}
 	state := func(uploaded, written uint64, since int64) BackupProgress {
-		return BackupProgress{History: "a", Uploaded: uploaded, Written: written, SinceUnixMs: since}
+		return BackupProgress{History: "a", Uploaded: uploaded, Written: written,
+			SinceUnixMs: since}
 	}
 	m := New()
 	for i, step := range []struct {
@@ -27,15 +28,18 @@ func TestBackupProgress_FollowsTheNotes(t *testing.T) {
 		{logentry.Proposal{Requests: write, UnixMs: 5}, BackupProgress{}},
 		{logentry.Proposal{Note: &logentry.BackupNote{History: "a"}, UnixMs: 10}, state(0, 3, 10)},
 		{logentry.Proposal{Note: &logentry.BackupNote{History: "b"}, UnixMs: 20}, state(0, 3, 10)},
-		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Uploaded: 3}, UnixMs: 30}, state(3, 3, 0)},
+		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Uploaded: 3}, UnixMs: 30},
+			state(3, 3, 0)},
 		{logentry.Proposal{Requests: write, UnixMs: 40}, state(3, 6, 40)},
 		{logentry.Proposal{Requests: write, UnixMs: 50}, state(3, 7, 40)},
-		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Uploaded: 6}, UnixMs: 45}, state(6, 7, 45)},
+		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Uploaded: 6}, UnixMs: 45},
+			state(6, 7, 45)},
 		// The bucket was emptied.
 		{logentry.Proposal{Note: &logentry.BackupNote{History: "a"}, UnixMs: 60}, state(0, 7, 45)},
 		{logentry.Proposal{Note: &logentry.BackupNote{History: "b", Ends: true}}, state(0, 7, 45)},
 		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Ends: true}}, BackupProgress{}},
-		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Uploaded: 7}}, BackupProgress{}},
+		{logentry.Proposal{Note: &logentry.BackupNote{History: "a", Uploaded: 7}},
+			BackupProgress{}},
 	} {
 		index := uint64(i + 1)
 		step.Origin = logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index}
@@ -53,8 +57,9 @@ func TestBackupProgress_FollowsTheNotes(t *testing.T) {
 }
 
 func TestBackupProgress_EncodingStays(t *testing.T) {
-	e := logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 2, Sequence: 3}, UnixMs: 4,
-		Note: &logentry.BackupNote{History: "h", Uploaded: 5, Ends: true}}
+	e := logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 2, Sequence: 3},
+		UnixMs: 4,
+		Note:   &logentry.BackupNote{History: "h", Uploaded: 5, Ends: true}}
 	data := e.Encode(format.Backups)
 	if got := hex.EncodeToString(data); got != "0b440102030401680501" {
 		t.Errorf("a note is written as %s", got)
@@ -70,7 +75,8 @@ func TestBackupProgress_EncodingStays(t *testing.T) {
 }
 
 func TestBackupProgress_RecordsUploadsFromFormat14On(t *testing.T) {
-	uploads := logentry.Uploads{Last: 2, LastID: 1, Revision: 2, FullBackup: "b", FullBackupBytes: 3, Etcd: "e",
+	uploads := logentry.Uploads{Last: 2, LastID: 1, Revision: 2, FullBackup: "b",
+		FullBackupBytes: 3, Etcd: "e",
 		EtcdBytes: 4, LogBytes: 5, Recipients: 6}
 	for _, c := range []struct {
 		version format.Version
@@ -82,7 +88,8 @@ func TestBackupProgress_RecordsUploadsFromFormat14On(t *testing.T) {
 	} {
 		m := New()
 		var data []byte
-		for i, e := range []logentry.Proposal{{Raise: c.version}, {Note: &logentry.BackupNote{History: "h"}},
+		for i, e := range []logentry.Proposal{{Raise: c.version},
+			{Note: &logentry.BackupNote{History: "h"}},
 			{Note: &logentry.BackupNote{History: "h", Uploaded: 2, Uploads: uploads}}} {
 			e.Origin = logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: uint64(i + 1)}
 			data = e.Encode(c.version)

@@ -46,7 +46,8 @@ func (f *memoryFiles) writeOut(m *Machine) {
 func TestStore_SmallValuesLeaveWhatIsCrowded(t *testing.T) {
 	g := &grown{t: t, m: New()}
 	files := &memoryFiles{}
-	g.m.SetExternal(store.External{From: 1024, Budget: 512 << 10, SmallFrom: 256, Files: storetest.Files(files.ReadExtent)})
+	g.m.SetExternal(store.External{From: 1024, Budget: 512 << 10, SmallFrom: 256,
+		Files: storetest.Files(files.ReadExtent)})
 	g.m.setFormat(format.ValueFiles)
 	const keys = 5000
 	value := strings.Repeat("v", 300)

@@ -62,7 +62,8 @@ func (f *valueFiles) ReadExtent(at store.Extent, size int, base func() ([]byte, 
 
 // outside draws which values a machine keeps outside, and whether it makes room as it is built.
 func (f *valueFiles) outside(t *rapid.T) store.External {
-	o := store.External{From: rapid.IntRange(0, 3).Draw(t, "outside from"), Files: storetest.Files(f.ReadExtent)}
+	o := store.External{From: rapid.IntRange(0, 3).Draw(t, "outside from"),
+		Files: storetest.Files(f.ReadExtent)}
 	if rapid.Bool().Draw(t, "small values leave") {
 		o.Budget, o.SmallFrom = 1, rapid.IntRange(1, max(1, o.From)).Draw(t, "small ones from")
 	}

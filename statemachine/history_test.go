@@ -48,7 +48,8 @@ func TestPast_IsWhatWasWritten(t *testing.T) {
 				for more := true; more; {
 					var found []inspect.HistoryEntry
 					var err error
-					if found, more, err = v.KeyHistory(q); err != nil || more && len(found) != q.Limit {
+					if found, more, err = v.KeyHistory(q); err != nil ||
+						more && len(found) != q.Limit {
 						t.Fatalf("%d versions, and more: %v, %v", len(found), more, err)
 					}
 					for _, p := range found {

@@ -13,7 +13,9 @@ import (
 const LeaseTTLMax = 9_000_000_000
 
 // Lease returns a granted lease.
-func (m *Machine) Lease(id int64) (logentry.Lease, bool) { return m.leases.Get(logentry.Lease{ID: id}) }
+func (m *Machine) Lease(id int64) (logentry.Lease, bool) {
+	return m.leases.Get(logentry.Lease{ID: id})
+}
 
 // leaseKey attaches a key to a lease. Rows are sorted by lease, then key.
 type leaseKey struct {

@@ -25,7 +25,8 @@ func nowhere() store.External {
 		return all
 	}
 	return store.External{
-		From: 1025, AgingFrom: 128, FilesAllowed: true, Files: storetest.Files(new(memoryFiles).ReadExtent), History: 1 << 20,
+		From: 1025, AgingFrom: 128, FilesAllowed: true,
+		Files: storetest.Files(new(memoryFiles).ReadExtent), History: 1 << 20,
 		Write:      func(v []store.Unwritten) ([]store.Extent, error) { return pieces(len(v)), nil },
 		WriteAging: func(a *store.Aging) ([]store.Extent, error) { return pieces(len(a.KeyValues())), nil },
 	}

@@ -97,7 +97,9 @@ const reserveField = 1000
 
 // RaiseNoSpace returns the request that raises a member's NOSPACE alarm. Before format.Reserve the
 // alarm has no reserve.
-func RaiseNoSpace(member logentry.MemberID, version format.Version, reserve int64) *pb.InternalRaftRequest {
+func RaiseNoSpace(
+	member logentry.MemberID, version format.Version, reserve int64,
+) *pb.InternalRaftRequest {
 	a := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE}
 	if version >= format.Reserve {
 		field := protowire.AppendTag(nil, reserveField, protowire.VarintType)
@@ -281,9 +283,9 @@ func (v *View) LacksAlarm(member logentry.MemberID, reserve int64) bool {
 	return a.reserve.bytes == 0 || a.reserve.remaining() > reserve
 }
 
-// ReserveAllows reports whether a NOSPACE alarm is active, and its reserve would still allow a write. It
-// does not wait for the disk: a transaction that compares values passes, and is checked when
-// applied.
+// ReserveAllows reports whether a NOSPACE alarm is active, and its reserve would still allow a
+// write. It does not wait for the disk: a transaction that compares values passes, and is checked
+// when applied.
 func (v *View) ReserveAllows(r *pb.InternalRaftRequest) bool {
 	raised := false
 	v.eachNoSpaceAlarm(func(alarm) bool {

@@ -37,7 +37,8 @@ func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
 		&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: to}},
 		&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: keys}})
 	m := New()
-	m.Apply(1, 1, logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
+	m.Apply(1, 1,
+		logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
 	view := m.Publish()
 	past := view.Revision() - 1
 
@@ -89,7 +90,8 @@ func TestPaced_EveryLongReadCanBeCancelled(t *testing.T) {
 			return err
 		}},
 		"estimate of a write": {4, func(v PacedView) error {
-			_, err := v.EstimateMemory(&pb.InternalRaftRequest{Txn: ranges(sorted(pb.RangeRequest_MOD), 1)})
+			_, err := v.EstimateMemory(
+				&pb.InternalRaftRequest{Txn: ranges(sorted(pb.RangeRequest_MOD), 1)})
 			return err
 		}},
 	} {
@@ -126,7 +128,8 @@ func TestPaced_AReadReportsItsLists(t *testing.T) {
 		writes = append(writes, &pb.InternalRaftRequest{Put: put})
 	}
 	m := New()
-	m.Apply(1, 1, logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
+	m.Apply(1, 1,
+		logentry.NewBatch(logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1}, writes), false)
 	view := m.Publish()
 	const ranges = 5
 	for by, lists := range map[pb.RangeRequest_SortTarget]int64{

@@ -20,8 +20,8 @@ func (v *View) Txn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	return v.txn(r, func(int64) error { return nil }, nil)
 }
 
-// TxnWithReserve is like Txn, but calls reserve with an upper bound of the response's size before it
-// loads the response. It returns reserve's error.
+// TxnWithReserve is like Txn, but calls reserve with an upper bound of the response's size before
+// it loads the response. It returns reserve's error.
 func (v *View) TxnWithReserve(r *pb.TxnRequest, reserve func(bytes int64) error) (*pb.TxnResponse, error) {
 	return v.txn(r, reserve, nil)
 }
@@ -86,20 +86,26 @@ func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int
 	return v.keys.HashKV(rev, bumped)
 }
 
-// KeyHistory returns the revision history of a key, newest first, and whether there are older versions.
-// It omits compacted versions. It may wait for the disk; its error is a ValueError.
-func (v *View) KeyHistory(q inspect.HistoryQuery) (found []inspect.HistoryEntry, more bool, err error) {
+// KeyHistory returns the revision history of a key, newest first, and whether there are older
+// versions. It omits compacted versions. It may wait for the disk; its error is a ValueError.
+func (v *View) KeyHistory(
+	q inspect.HistoryQuery,
+) (found []inspect.HistoryEntry, more bool, err error) {
 	return inspect.History(&v.keys, q)
 }
 
 // Find searches the keys that the caller may read. It visits at least one key.
-func (v *View) Find(a Access, q *inspect.FindQuery, proceed inspect.ContinueFunc) inspect.FindResult {
+func (v *View) Find(
+	a Access, q *inspect.FindQuery, proceed inspect.ContinueFunc,
+) inspect.FindResult {
 	return inspect.Find(&v.keys, a.permittedRanges, q, proceed)
 }
 
 // Usage sums the sizes of the keys under a prefix that the caller may read. It returns false if
 // proceed cancelled it. The first call visits all versions, and later calls only the changes.
-func (v *View) Usage(a Access, q *inspect.UsageQuery, proceed inspect.ContinueFunc) (inspect.Usage, bool) {
+func (v *View) Usage(
+	a Access, q *inspect.UsageQuery, proceed inspect.ContinueFunc,
+) (inspect.Usage, bool) {
 	return v.usage.Usage(&v.keys, a.permittedRanges, q, proceed)
 }
 

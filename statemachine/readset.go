@@ -33,8 +33,8 @@ const (
 	maxApplyReadBytes                     = 128 << 20
 )
 
-// ReadSetBuilder builds the read set of one request. It reads the large values that a put or a transaction
-// depends on, one at a time and in steps, as their number is unbounded.
+// ReadSetBuilder builds the read set of one request. It reads the large values that a put or a
+// transaction depends on, one at a time and in steps, as their number is unbounded.
 type ReadSetBuilder struct {
 	eval      evaluator // without a read set
 	view      *View     // nil in ReadAhead
@@ -142,10 +142,13 @@ func (m *Machine) ReadAhead(e *logentry.Proposal) (valueErrs []*store.ValueError
 	return valueErrs
 }
 
-func newReadSetBuilder(rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFailures int) *ReadSetBuilder {
+func newReadSetBuilder(
+	rd mvcc.Reader, largeSize int, r *pb.InternalRaftRequest, maxFailures int,
+) *ReadSetBuilder {
 	f := &ReadSetBuilder{eval: evaluator{Reader: rd}, request: r, maxFailures: maxFailures}
 	f.readSet = logentry.ReadSet{
-		Revision: rd.Revision(), LargeSize: largeSize, Runs: map[*pb.Compare][]logentry.VerdictRun{},
+		Revision: rd.Revision(), LargeSize: largeSize,
+		Runs: map[*pb.Compare][]logentry.VerdictRun{},
 	}
 	kept := map[string]bool{}
 	logentry.VisitDependencies(r, func(d logentry.Dependency) {
@@ -317,7 +320,8 @@ func (f *ReadSetBuilder) Request() (*pb.InternalRaftRequest, error) {
 		return nil, f.valueErrs[0]
 	}
 	if f.coversNothing() {
-		f.readSet = logentry.ReadSet{Revision: f.readSet.Revision, LargeSize: logentry.NoLargeValues}
+		f.readSet = logentry.ReadSet{Revision: f.readSet.Revision,
+			LargeSize: logentry.NoLargeValues}
 	}
 	out := &pb.InternalRaftRequest{Header: r.Header, ID: r.ID, Put: r.Put, Txn: r.Txn}
 	if hasReadSets {
@@ -332,8 +336,8 @@ func (f *ReadSetBuilder) isSufficient() bool {
 	return f.request.Put == nil && eval.canEvaluate(f.request.Txn)
 }
 
-// ErrDeferred aborts a request on a read set conflict: a large value that it depends on has changed.
-// The request has had no effect, and should be proposed again with a new read set.
+// ErrDeferred aborts a request on a read set conflict: a large value that it depends on has
+// changed. The request has had no effect, and should be proposed again with a new read set.
 var ErrDeferred = errors.New("statemachine: a value has changed since the proposer read it")
 
 // NeedsReadSet reports whether a request needs a read set before it is proposed, and whether
@@ -357,4 +361,6 @@ func (m *Machine) LacksReadSet(r *pb.InternalRaftRequest) bool {
 }
 
 // largeValueSize returns the minimum size in bytes of a large value on this member.
-func largeValueSize(s *store.Store) int { return cmp.Or(s.LargeValueSize(), logentry.NoLargeValues) }
+func largeValueSize(s *store.Store) int {
+	return cmp.Or(s.LargeValueSize(), logentry.NoLargeValues)
+}

@@ -52,7 +52,8 @@ func (g *filedMachine) answer(r *pb.InternalRaftRequest) (result Result, reads i
 	g.files.reads = 0
 	index, _ := g.m.Applied()
 	origin := logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: index + 1}
-	results, _ := g.m.Apply(index+1, 1, logentry.NewBatch(origin, []*pb.InternalRaftRequest{r}), true)
+	results, _ := g.m.Apply(index+1, 1, logentry.NewBatch(origin, []*pb.InternalRaftRequest{r}),
+		true)
 	return results[0], g.files.reads
 }
 
@@ -173,7 +174,8 @@ func TestReadSet_ThatAreTooLargeAreLeftOut(t *testing.T) {
 	request.Txn.Compare = compareAll(pb.Compare_GREATER, "a").Txn.Compare
 	r := g.found(request)
 	g.files.lost = true
-	if n := len(g.m.ReadAhead(&logentry.Proposal{Requests: []*pb.InternalRaftRequest{r}})); n < len(keys) {
+	if n := len(g.m.ReadAhead(&logentry.Proposal{Requests: []*pb.InternalRaftRequest{r}})); n < len(
+		keys) {
 		t.Errorf("%d values are found damaged", n)
 	}
 	g.files.lost = false

@@ -6,9 +6,9 @@ import (
 
 import "slices"
 
-// RecoverAsNew makes the state the start of a new cluster with these members, for disaster recovery. It
-// keeps all client data. It drops the old members and their sessions, as none of their proposals
-// can reach the new cluster. confState is as for SetConfState.
+// RecoverAsNew makes the state the start of a new cluster with these members, for disaster
+// recovery. It keeps all client data. It drops the old members and their sessions, as none of their
+// proposals can reach the new cluster. confState is as for SetConfState.
 func (m *Machine) RecoverAsNew(members []logentry.MemberInfo, confState []byte) {
 	for _, s := range m.sessions.Rows() {
 		m.sessions.Delete(s)
@@ -38,9 +38,9 @@ func (m *Machine) Rebase(index, term uint64) {
 	m.changed = true
 }
 
-// ResetClusterIdentity drops the rest of the old cluster's identity, for a new cluster with none of its members:
-// alarms, cluster version, downgrade and shadow state. tokenKey replaces the token signing key, if
-// authentication is enabled.
+// ResetClusterIdentity drops the rest of the old cluster's identity, for a new cluster with none of
+// its members: alarms, cluster version, downgrade and shadow state. tokenKey replaces the token
+// signing key, if authentication is enabled.
 func (m *Machine) ResetClusterIdentity(tokenKey []byte) {
 	for _, a := range m.alarms.Rows() {
 		m.alarms.Delete(a)

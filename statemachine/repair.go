@@ -31,7 +31,8 @@ func (v *View) ValueAt(key []byte, rev store.Revision) ([]byte, error) {
 	return v.store.Whole(ver)
 }
 
-// FileOnlyBytes returns the size in bytes of a version's key-value if it is only in a file, or else 0.
+// FileOnlyBytes returns the size in bytes of a version's key-value if it is only in a file, or else
+// 0.
 func (m *Machine) FileOnlyBytes(key []byte, rev store.Revision) int {
 	if v := m.keys.VersionAt(key, rev); v != nil && !m.store.InMemory(v) {
 		return v.Size()
@@ -127,8 +128,9 @@ func (v *View) Loss() (l Loss) {
 	return l
 }
 
-// DropLostValues removes lost values, for the start of a new cluster. As a client could, it deletes the keys
-// in one revision, and compacts past the last lost value. So reads and watches see no gaps.
+// DropLostValues removes lost values, for the start of a new cluster. As a client could, it deletes
+// the keys in one revision, and compacts past the last lost value. So reads and watches see no
+// gaps.
 func (m *Machine) DropLostValues(l Loss) {
 	if !l.Any() {
 		return

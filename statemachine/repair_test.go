@@ -71,7 +71,8 @@ func TestRepairValue_FindsWhatTheCompactedRevisionPutAndDeleted(t *testing.T) {
 	at := store.Revision{Main: 2}
 	kv, err := g.m.Publish().ValueAt(key, at)
 	if err != nil || kv == nil || g.m.FileOnlyBytes(key, at) == 0 {
-		t.Fatalf("the value is %q, and %d bytes are in files: %v", kv, g.m.FileOnlyBytes(key, at), err)
+		t.Fatalf("the value is %q, and %d bytes are in files: %v", kv, g.m.FileOnlyBytes(key, at),
+			err)
 	}
 	g.files.lost = true
 	if _, err := g.m.Publish().CheckValues(0, 1<<20); err == nil {

@@ -27,7 +27,9 @@ func snapshotError(format string, args ...any) error {
 
 // Restore reads a snapshot, and returns its machine. It verifies the order, the record count, the
 // checksum and the state hash. Its errors are ErrSnapshot, a format.NewerError, or the reader's.
-func Restore(r io.Reader) (*Machine, error) { return RestoreWith(r, format.Newest, store.External{}) }
+func Restore(r io.Reader) (*Machine, error) {
+	return RestoreWith(r, format.Newest, store.External{})
+}
 
 // RestoreWith is like Restore for a build that reads format versions up to known, and stores
 // external values as o configures. A snapshot that references value files requires External.Files.

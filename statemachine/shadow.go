@@ -55,7 +55,8 @@ func (m *Machine) applyFollow(r *logentry.Follow) error {
 		return m.applyPromotionControl(r)
 	case r.Kind >= logentry.FollowPromote:
 		return m.applyOperatorCommand(r)
-	case f.Phase == logentry.Promoted, f.Stopped != "" && r.Kind != logentry.FollowTransition && r.Kind != logentry.FollowError:
+	case f.Phase == logentry.Promoted, f.Stopped != "" && r.Kind != logentry.FollowTransition &&
+		r.Kind != logentry.FollowError:
 		return ErrStaleStep
 	}
 	switch r.Kind {
@@ -80,7 +81,8 @@ func (m *Machine) applyFollow(r *logentry.Follow) error {
 func (m *Machine) applyStepResult(r *logentry.Follow) error {
 	f := &m.following
 	// A report that the source has changed since the freeze is valid in any later step.
-	sourceThawed := r.Kind == logentry.FollowTransition && r.To == logentry.Freezing && f.Phase > logentry.Freezing
+	sourceThawed := r.Kind == logentry.FollowTransition && r.To == logentry.Freezing &&
+		f.Phase > logentry.Freezing
 	if r.Step != f.Step && !sourceThawed {
 		markStaleStep.Hit()
 		return ErrStaleStep

@@ -26,9 +26,11 @@ type shadowed struct {
 
 func newShadowed(t *testing.T, phases ...logentry.Phase) *shadowed {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
-		Raise: format.Shadows}, false)
-	s.must(logentry.Follow{Kind: logentry.FollowBegin, Source: logentry.Source{Endpoints: []string{"http://a"}, Term: 7}})
+	s.Apply(1, 2,
+		&logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
+			Raise: format.Shadows}, false)
+	s.must(logentry.Follow{Kind: logentry.FollowBegin,
+		Source: logentry.Source{Endpoints: []string{"http://a"}, Term: 7}})
 	for _, to := range phases {
 		s.must(s.toward(to))
 	}
@@ -37,7 +39,8 @@ func newShadowed(t *testing.T, phases ...logentry.Phase) *shadowed {
 
 // toward is the request that leads to a phase.
 func (s *shadowed) toward(to logentry.Phase) logentry.Follow {
-	f := logentry.Follow{Kind: logentry.FollowTransition, Step: s.following.Step, To: to, Revision: s.Revision()}
+	f := logentry.Follow{Kind: logentry.FollowTransition, Step: s.following.Step, To: to,
+		Revision: s.Revision()}
 	if to == logentry.Freezing {
 		f.Kind = logentry.FollowPromote
 	} else if to == logentry.Confirmed {
@@ -144,14 +147,16 @@ func TestFollow_OwnAlarmsRefuseNothingOfTheSource(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s.must(s.changes(logentry.Changes{List: []logentry.Followed{followedPut("a", 2, 2, 1)}})); s.Revision() != 2 {
+	if s.must(s.changes(logentry.Changes{List: []logentry.Followed{followedPut("a", 2, 2,
+		1)}})); s.Revision() != 2 {
 		t.Errorf("revision %d", s.Revision())
 	}
 }
 
 func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 	s := newShadowed(t)
-	for _, to := range []logentry.Phase{logentry.Shadowing, logentry.Freezing, logentry.Frozen, logentry.Silent, logentry.Confirmed, logentry.Promoted} {
+	for _, to := range []logentry.Phase{logentry.Shadowing, logentry.Freezing, logentry.Frozen,
+		logentry.Silent, logentry.Confirmed, logentry.Promoted} {
 		for _, r := range []*pb.InternalRaftRequest{{Put: &pb.PutRequest{Key: []byte("k")}},
 			{LeaseGrant: &pb.LeaseGrantRequest{ID: 1,
 				TTL: 5}}, {AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}}} {
@@ -159,7 +164,8 @@ func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 				t.Errorf("while %v, %v: %v", s.following.Phase, r, err)
 			}
 		}
-		if early := s.toward(logentry.Promoted); to != logentry.Promoted && s.request(early.Request()) == nil {
+		if early := s.toward(logentry.Promoted); to != logentry.Promoted &&
+			s.request(early.Request()) == nil {
 			t.Fatalf("it is promoted before it is %v", to)
 		}
 		s.must(s.toward(to))
@@ -167,7 +173,8 @@ func TestFollow_WritesAreRefusedUntilThePromotion(t *testing.T) {
 	if err := s.request(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("k")}}); err != nil {
 		t.Error(err)
 	}
-	if s.following.TermOffset <= 7 || s.request((&logentry.Follow{Kind: logentry.FollowAbort}).Request()) == nil {
+	if s.following.TermOffset <= 7 ||
+		s.request((&logentry.Follow{Kind: logentry.FollowAbort}).Request()) == nil {
 		t.Errorf("%+v", s.following)
 	}
 }
@@ -189,16 +196,20 @@ func goldenShadow(t *testing.T) *shadowed {
 	s.must(s.toward(logentry.Shadowing))
 	s.must(logentry.Follow{Kind: logentry.FollowEqual, Step: 1, Revision: 8})
 	s.must(logentry.Follow{Kind: logentry.FollowError, Text: "away"})
-	s.must(s.changes(logentry.Changes{More: true, List: []logentry.Followed{followedDelete("a", 9)}}))
+	s.must(s.changes(logentry.Changes{More: true,
+		List: []logentry.Followed{followedDelete("a", 9)}}))
 	return s
 }
 
 func TestFollow_FormatStays(t *testing.T) {
 	snapshot, _ := io.ReadAll(goldenShadow(t).Publish().Snapshot())
-	request := (&logentry.Follow{Kind: logentry.FollowChanges, Step: 1, To: logentry.Frozen, Revision: 2, Text: "t",
-		Source: logentry.Source{Endpoints: []string{"e"}}, Leases: []logentry.Lease{{ID: 3, TTL: 4}},
-		Auth:    logentry.ImportedAuth{Revision: 5, Roles: []*authpb.Role{{Name: []byte("r")}}},
-		Changes: logentry.Changes{After: 6, List: []logentry.Followed{followedPut("k", 7, 7, 1)}}}).Request()
+	request := (&logentry.Follow{Kind: logentry.FollowChanges, Step: 1, To: logentry.Frozen,
+		Revision: 2, Text: "t",
+		Source: logentry.Source{Endpoints: []string{"e"}},
+		Leases: []logentry.Lease{{ID: 3, TTL: 4}},
+		Auth:   logentry.ImportedAuth{Revision: 5, Roles: []*authpb.Role{{Name: []byte("r")}}},
+		Changes: logentry.Changes{After: 6,
+			List: []logentry.Followed{followedPut("k", 7, 7, 1)}}}).Request()
 	for path, made := range map[string][]byte{"testdata/snapshot-12.bin": snapshot,
 		"testdata/follow-12.bin": request.ProtoReflect().GetUnknown()} {
 		if kept, err := os.ReadFile(path); err != nil || !bytes.Equal(kept, made) {
@@ -218,17 +229,20 @@ func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 
 func TestFollow_OnlyAnEmptyClusterBegins(t *testing.T) {
 	s := &shadowed{New(), t}
-	s.Apply(1, 2, &logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
-		Raise: format.Shadows}, false)
+	s.Apply(1, 2,
+		&logentry.Proposal{Origin: logentry.Origin{Proposer: 1, Incarnation: 1, Sequence: 1},
+			Raise: format.Shadows}, false)
 	_ = s.request(&pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 1, TTL: 5}})
-	if err := s.request((&logentry.Follow{Kind: logentry.FollowBegin}).Request()); !errors.Is(err, ErrNotEmpty) {
+	if err := s.request((&logentry.Follow{Kind: logentry.FollowBegin}).Request()); !errors.Is(err,
+		ErrNotEmpty) {
 		t.Error(err)
 	}
 }
 
 // The state may be an old one, of a promotion that was called off or carried through since.
 func TestFollow_ANewClusterGoesOnWithNoPromotion(t *testing.T) {
-	phases := []logentry.Phase{logentry.Shadowing, logentry.Freezing, logentry.Frozen, logentry.Silent, logentry.Confirmed}
+	phases := []logentry.Phase{logentry.Shadowing, logentry.Freezing, logentry.Frozen,
+		logentry.Silent, logentry.Confirmed}
 	for n := 2; n <= len(phases); n++ {
 		s := newShadowed(t, phases[:n]...)
 		if s.RecoverAsNew(nil, nil); s.following.Phase != logentry.Thawing {

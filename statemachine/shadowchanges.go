@@ -126,7 +126,9 @@ func (m *Machine) validateRevision(list []logentry.Followed, changes *logentry.C
 }
 
 // previousKV returns the version that a change of key replaces. Its Number is 0 if there is none.
-func (m *Machine) previousKV(key []byte, changed map[string]*logentry.Followed) (old store.KeyValue) {
+func (m *Machine) previousKV(
+	key []byte, changed map[string]*logentry.Followed,
+) (old store.KeyValue) {
 	if c := changed[string(key)]; c != nil {
 		return c.KeyValue
 	}

@@ -62,8 +62,9 @@ type SnapshotReader struct {
 	// FillBytes is the target size of a buffer refill, which ends at a record boundary. The default
 	// is 16 KiB. Set it before the first Read.
 	FillBytes int
-	// ReferenceFiles makes the snapshot reference values in the member's value files instead of containing
-	// them. Such a snapshot is valid only with those files, and only once they are synced.
+	// ReferenceFiles makes the snapshot reference values in the member's value files instead of
+	// containing them. Such a snapshot is valid only with those files, and only once they are
+	// synced.
 	ReferenceFiles bool
 	// Carry, if not nil, copies each external key-value to other value files, which the snapshot
 	// then references. base is the base of its current delta, or nil. isDelta reports whether the

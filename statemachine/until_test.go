@@ -34,7 +34,8 @@ func TestApplyUntil_KeepsAuthors(t *testing.T) {
 		}
 		v := m.Publish()
 		for i := range last + 1 {
-			past, _, err := v.KeyHistory(inspect.HistoryQuery{Key: fmt.Append(nil, i), Limit: 10, Bytes: 1 << 20})
+			past, _, err := v.KeyHistory(inspect.HistoryQuery{Key: fmt.Append(nil, i), Limit: 10,
+				Bytes: 1 << 20})
 			if err != nil || len(past) != 1 {
 				t.Fatalf("key %d has the versions %v, error %v", i, past, err)
 			}

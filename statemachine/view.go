@@ -170,7 +170,9 @@ func (v *View) ClusterVersion() string { return v.clusterVersion }
 func (v *View) Downgrade() Downgrade { return v.downgrade }
 
 // Lease returns a granted lease.
-func (v *View) Lease(id int64) (logentry.Lease, bool) { return v.leases.Get(logentry.Lease{ID: id}) }
+func (v *View) Lease(id int64) (logentry.Lease, bool) {
+	return v.leases.Get(logentry.Lease{ID: id})
+}
 
 // LeaseCount returns the number of granted leases.
 func (v *View) LeaseCount() int { return v.leases.Len() }

@@ -22,7 +22,8 @@ func madeUp(j job, contender string, value float64) outcome {
 // The real pages have a place for all that is measured, and none for anything else.
 func TestWritePages_RenewsAllFigures(t *testing.T) {
 	root := t.TempDir()
-	pages := []string{"README.md", "docs/benchmarks.md", "docs/sizing.md", "cmd/detcd-bench/README.md"}
+	pages := []string{"README.md", "docs/benchmarks.md", "docs/sizing.md",
+		"cmd/detcd-bench/README.md"}
 	for _, page := range pages {
 		if err := os.MkdirAll(filepath.Join(root, filepath.Dir(page)), 0o755); err != nil {
 			t.Fatal(err)

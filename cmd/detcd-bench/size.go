@@ -165,7 +165,8 @@ func (o options) sizeJobs() (jobs []job, _ error) {
 			}
 		}
 		if len(jobs) == before {
-			return nil, fmt.Errorf("-size-rows: unknown row %q; cmd/detcd-bench/README.md lists them", name)
+			return nil, fmt.Errorf(
+				"-size-rows: unknown row %q; cmd/detcd-bench/README.md lists them", name)
 		}
 	}
 	return jobs, nil

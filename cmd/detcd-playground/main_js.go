@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/sim/playground/recording"
 )
 
-// request is a request from the page (page/src/simulator.ts). The response is a recording.Chunk or an
-// error.
+// request is a request from the page (page/src/simulator.ts). The response is a recording.Chunk or
+// an error.
 type request struct {
 	// Open starts the run of a URL. With Aside, the current run is kept.
 	Open  string

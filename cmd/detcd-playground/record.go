@@ -19,8 +19,8 @@ import (
 	"github.com/detcd/detcd/sim/playground/recording"
 )
 
-// storedRecording is a scene's stored recording. That of the opening scene is shown while the simulator
-// loads. The others are of builds with known bugs, which the page does not have.
+// storedRecording is a scene's stored recording. That of the opening scene is shown while the
+// simulator loads. The others are of builds with known bugs, which the page does not have.
 type storedRecording struct {
 	// Sound is the hash of the scene's recording without mutants, and Patch has the mutants. If
 	// either changes, the recording is stale.

@@ -29,7 +29,8 @@ func checkErrorKinds(kinds, etcdKinds map[string]int) error {
 		}
 	}
 	if len(unexpected) > 0 {
-		return fmt.Errorf("under the fault-free load, clients got errors that etcd did not return:\n%s",
+		return fmt.Errorf(
+			"under the fault-free load, clients got errors that etcd did not return:\n%s",
 			strings.Join(unexpected, "\n"))
 	}
 	return nil

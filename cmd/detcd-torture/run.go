@@ -59,7 +59,8 @@ func runSeed(ctx context.Context, o options, seed uint64) bool {
 	}
 	r.bucketRand = rand.New(rand.NewPCG(seed, 1))
 	// Windows lets few users create the bucket's symlink.
-	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.SupportsBackup && runtime.GOOS != "windows"
+	r.setup.backups = r.bucketRand.IntN(2) == 0 && o.server.SupportsBackup &&
+		runtime.GOOS != "windows"
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	defer r.cancel(nil)
 	r.testbeds.Store(new([]*testbed))

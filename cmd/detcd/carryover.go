@@ -47,7 +47,8 @@ func (in *inheritance) carryOver(dataDir, walDir string) (variables []string, er
 			err)
 	}
 	if in.options["listen-client-urls"].source != fromDefault { // only a file may omit the other
-		in.set("advertise-client-urls", strings.Join(listen.FormatURLs(cfg.AdvertiseClientURLs), ","))
+		in.set("advertise-client-urls",
+			strings.Join(listen.FormatURLs(cfg.AdvertiseClientURLs), ","))
 	}
 	if cfg.ClientTLS.Auto && cfg.ClientTLS.CertFile == "" {
 		in.warn([]string{"auto-tls creates a new certificate, which clients must trust"})

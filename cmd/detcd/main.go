@@ -117,7 +117,9 @@ func (o options) configFile(environ []string) string {
 
 // configure builds the configuration and the logger, and logs the warnings. interactive is set if
 // stderr is a user's terminal.
-func configure(o options, argErr error, args, environ []string, interactive bool) (config.Member, *zap.Logger, error) {
+func configure(
+	o options, argErr error, args, environ []string, interactive bool,
+) (config.Member, *zap.Logger, error) {
 	if argErr != nil {
 		return config.Member{}, nil, argErr
 	}

@@ -86,7 +86,9 @@ func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 
 // run creates one member's data directory, and prints the flags that give the others the same
 // state.
-func (r *bucketRestore) run(url string, target offline.RecoveryTarget, p *printer, stderr io.Writer) error {
+func (r *bucketRestore) run(
+	url string, target offline.RecoveryTarget, p *printer, stderr io.Writer,
+) error {
 	fromIndex := cmp.Or(target.Index, math.MaxUint64)
 	if target.Revision != 0 || !target.Time.IsZero() {
 		fromIndex = fromOldestBackup // only the whole log shows whether a leader's clock or revision went back

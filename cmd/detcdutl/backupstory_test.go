@@ -77,8 +77,8 @@ func startedWith(t *testing.T, c config.Member) *server.Server {
 	return s
 }
 
-// runBackups runs a member until a bucket has so many histories, and the last leads to a revision and has
-// its file for etcdutl. A new leader uploads at once, so no test waits for the interval.
+// runBackups runs a member until a bucket has so many histories, and the last leads to a revision
+// and has its file for etcdutl. A new leader uploads at once, so no test waits for the interval.
 func runBackups(t *testing.T, c config.Member, bucket string, histories int, revision int64) seriesListing {
 	t.Helper()
 	c.BackupTo = urlOf(bucket)

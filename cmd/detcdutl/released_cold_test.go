@@ -248,7 +248,8 @@ func releasedSnapshot(t *testing.T, dir string) (*statemachine.Machine, *notedFi
 	t.Cleanup(func() { must(files.Close()) })
 	noted := &notedFiles{files, map[string]map[store.Extent]bool{}}
 	mark := wal.SnapshotMark{Index: newest.Index, Term: newest.Term}
-	m, _, err := snapshot.LoadWith(d, mark, format.Newest, store.External{Files: storetest.Files(noted.ReadExtent)})
+	m, _, err := snapshot.LoadWith(d, mark, format.Newest,
+		store.External{Files: storetest.Files(noted.ReadExtent)})
 	must(err)
 	return m, noted
 }

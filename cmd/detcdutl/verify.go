@@ -28,7 +28,8 @@ Output formats: simple, json.`,
 			if err != nil {
 				return err
 			}
-			if err := p.print(show.Custom(formatVerified(dataDir, v), verifiedJSON(v))); err != nil {
+			if err := p.print(show.Custom(formatVerified(dataDir, v),
+				verifiedJSON(v))); err != nil {
 				return err
 			}
 			if n := len(v.Damages); n > 0 {

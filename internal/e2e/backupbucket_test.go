@@ -33,8 +33,8 @@ func (b bucketUser) command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// startWithBackups starts the members of a cluster, with the bucket for their backups. It waits for the first
-// base, as a server of S3 that has just started may be slow for a while.
+// startWithBackups starts the members of a cluster, with the bucket for their backups. It waits for
+// the first base, as a server of S3 that has just started may be slow for a while.
 func (b bucketUser) startWithBackups(c *cluster) {
 	c.t.Helper()
 	for _, m := range c.members {

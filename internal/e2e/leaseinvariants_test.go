@@ -266,7 +266,8 @@ func (p *leaseInvariants) judge(markers []markerSeen) {
 	}
 	committed := linearizability.NewCommittedLog(log, func(index uint64) linearizability.Timestamp { return when[index-1] })
 	// All clocks are one here. What they are read with may still differ by a little.
-	if v := leases.Check(committed, judged, nil, leases.Bounds{Drift: 100, Now: p.now()}); v != nil {
+	if v := leases.Check(committed, judged, nil,
+		leases.Bounds{Drift: 100, Now: p.now()}); v != nil {
 		p.t.Error(told(v))
 	}
 }

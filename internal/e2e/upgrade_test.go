@@ -100,7 +100,8 @@ func upgrade(t *testing.T, old string) {
 		t.Errorf("it ended with %v, want exit code 1", state)
 	}
 	if text := b.logText(); !strings.Contains(text, "this build is too old for the cluster") ||
-		!strings.Contains(text, "Start a newer build of detcd on this data directory") || strings.Contains(text, "goroutine ") {
+		!strings.Contains(text, "Start a newer build of detcd on this data directory") ||
+		strings.Contains(text, "goroutine ") {
 		t.Errorf("it does not say what is wrong and what to do, or shows a stack:\n%s", b.logTail())
 	}
 	disktest.SameTree(t, data, disktest.Tree(t, b.dir))

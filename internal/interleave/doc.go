@@ -5,11 +5,11 @@
 // its response is in flight, or a client goroutine runs a turn as a timer fires. This package
 // explores those by seed.
 //
-// Code that shares data between goroutines imports internal/interleave/atomic and internal/interleave/sync instead of
-// the standard packages. Without the build tag detcd_interleave, their types are aliases, and cost
-// nothing. With it, each atomic operation and lock acquisition is a scheduling point, where another
-// goroutine may run first. Channels have no replacement, so the code calls Point after it wakes
-// from one.
+// Code that shares data between goroutines imports internal/interleave/atomic and
+// internal/interleave/sync instead of the standard packages. Without the build tag
+// detcd_interleave, their types are aliases, and cost nothing. With it, each atomic operation and
+// lock acquisition is a scheduling point, where another goroutine may run first. Channels have no
+// replacement, so the code calls Point after it wakes from one.
 //
 // Package explore runs a scenario under many schedules, one goroutine at a time.
 //

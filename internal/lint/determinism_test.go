@@ -35,11 +35,13 @@ var instead = map[string]string{
 }
 
 // clocks are the functions of package time that look at the system's clock or wait for it.
-var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
+var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer",
+	"NewTicker"}
 
 func TestDeterminism_TheCoreUsesOnlyItsPorts(t *testing.T) {
 	forEachFile(t, func(area, path string, file *ast.File, fset *token.FileSet) {
-		if !slices.Contains(deterministic, area) || strings.HasPrefix(path, "node/inspectpb/") { // protoc's, as etcd's messages are
+		if !slices.Contains(deterministic, area) ||
+			strings.HasPrefix(path, "node/inspectpb/") { // protoc's, as etcd's messages are
 			return
 		}
 		for _, spec := range file.Imports {
@@ -51,11 +53,13 @@ func TestDeterminism_TheCoreUsesOnlyItsPorts(t *testing.T) {
 		ast.Inspect(file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.GoStmt:
-				t.Errorf("%s: no goroutine in %s: give blocking work to a port.Lane", fset.Position(n.Pos()), area)
+				t.Errorf("%s: no goroutine in %s: give blocking work to a port.Lane",
+					fset.Position(n.Pos()), area)
 			case *ast.SelectStmt, *ast.ChanType, *ast.SendStmt:
 				t.Errorf("%s: no channel in %s: take a callback", fset.Position(n.Pos()), area)
 			case *ast.SelectorExpr:
-				if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && pkg.Obj == nil && slices.Contains(clocks, n.Sel.Name) {
+				if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" && pkg.Obj == nil &&
+					slices.Contains(clocks, n.Sel.Name) {
 					t.Errorf("%s: no time.%s in %s: ask port.Clock once a turn and pass the time on", fset.Position(n.Pos()), n.Sel.Name, area)
 				}
 			}

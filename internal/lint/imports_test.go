@@ -70,8 +70,8 @@ func TestImports_PointDown(t *testing.T) {
 	})
 }
 
-// parts says which packages of their family the parts of the API server and of the server may import. Each
-// has one subject. The package at the top joins them, and none of them imports it.
+// parts says which packages of their family the parts of the API server and of the server may
+// import. Each has one subject. The package at the top joins them, and none of them imports it.
 var parts = map[string]map[string][]string{
 	"netio/apiserver": {
 		"netio/apiserver/apijson":    {},
@@ -100,7 +100,8 @@ func TestImports_PartsAreApart(t *testing.T) {
 				name, _ := strconv.Unquote(spec.Path.Value)
 				target := strings.TrimPrefix(name, module)
 				_, part := family[target]
-				if known && (part || strings.HasPrefix(target, top)) && !slices.Contains(allowed, target) {
+				if known && (part || strings.HasPrefix(target, top)) &&
+					!slices.Contains(allowed, target) {
 					t.Errorf("%s: %s must not import %s: say in an interface or a field of its Config what it needs, "+
 						"and let %s join the two", fset.Position(spec.Pos()), from, target, top)
 				}
@@ -114,11 +115,14 @@ func TestImports_PartsAreApart(t *testing.T) {
 	}
 }
 
-// offNet are the packages that also run where there is no network, as in a browser. systems_test.go builds them for js.
-var offNet = []string{"cmd/detcdctl/request", "cmd/detcdctl/show", "cmd/detcd-playground/play", "cmd/detcd-playground/console", "cmd/detcd-playground/shell"}
+// offNet are the packages that also run where there is no network, as in a browser. systems_test.go
+// builds them for js.
+var offNet = []string{"cmd/detcdctl/request", "cmd/detcdctl/show", "cmd/detcd-playground/play",
+	"cmd/detcd-playground/console", "cmd/detcd-playground/shell"}
 
 func TestImports_WhatABrowserRunsHasNoNetwork(t *testing.T) {
-	banned := []string{"net", "net/http", "os", "os/exec", "os/signal", "syscall", "google.golang.org/grpc", "go.etcd.io/etcd/client/v3"}
+	banned := []string{"net", "net/http", "os", "os/exec", "os/signal", "syscall",
+		"google.golang.org/grpc", "go.etcd.io/etcd/client/v3"}
 	seen := map[string]bool{}
 	forEachFile(t, func(_, path string, file *ast.File, fset *token.FileSet) {
 		from := filepath.ToSlash(filepath.Dir(path))
@@ -127,7 +131,8 @@ func TestImports_WhatABrowserRunsHasNoNetwork(t *testing.T) {
 		}
 		seen[from] = true
 		for _, spec := range file.Imports {
-			if name, _ := strconv.Unquote(spec.Path.Value); slices.Contains(banned, name) || strings.HasPrefix(name, module+"netio") {
+			if name, _ := strconv.Unquote(spec.Path.Value); slices.Contains(banned, name) ||
+				strings.HasPrefix(name, module+"netio") {
 				t.Errorf("%s: %s must not import %s: take and return messages of the API, and let cmd/detcdctl send them", fset.Position(spec.Pos()), from, name)
 			}
 		}

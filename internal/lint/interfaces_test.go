@@ -79,7 +79,8 @@ func qualify(e ast.Expr, dir string, file *ast.File) string {
 	}
 	for _, spec := range file.Imports {
 		target := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), module)
-		if spec.Name == nil && path.Base(target) == pkg || spec.Name != nil && spec.Name.Name == pkg {
+		if spec.Name == nil && path.Base(target) == pkg ||
+			spec.Name != nil && spec.Name.Name == pkg {
 			return target + "." + name
 		}
 	}

@@ -114,7 +114,8 @@ func Named(name string) *Mark {
 // Where returns the file and line of the mark's declaration, relative to the module root.
 func (m *Mark) Where() (file string, line int) {
 	frame, _ := runtime.CallersFrames([]uintptr{m.declaredPC}).Next()
-	// The function is the package initializer, such as github.com/detcd/detcd/node/storage/wal.init.
+	// The function is the package initializer, such as
+	// github.com/detcd/detcd/node/storage/wal.init.
 	dir, pkg := path.Split(strings.TrimPrefix(frame.Function, "github.com/detcd/detcd/"))
 	pkg, _, _ = strings.Cut(pkg, ".")
 	return path.Join(dir, pkg, path.Base(filepath.ToSlash(frame.File))), frame.Line

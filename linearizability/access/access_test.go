@@ -105,7 +105,8 @@ func TestATokenMayHaveRunOut(t *testing.T) {
 	_, v := access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{&c}, TokenExpired: func(model.Caller, int64) bool { return true }})
 	logtest.WantViolation(t, v, "")
 	c.Caller.Revision, c.Err = 0, nil // it has, for certain
-	_, v = access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{&c}, TokenExpired: never})
+	_, v = access.Check(access.Run{CommittedLog: story(), Calls: []*access.Call{&c},
+		TokenExpired: never})
 	logtest.WantViolation(t, v, does)
 }
 
@@ -120,7 +121,8 @@ func TestARefusalWithoutAPlaceHasItsState(t *testing.T) {
 		{refused(ann, rpctypes.ErrGRPCPermissionDenied), ""}, {refused(root, rpctypes.ErrGRPCPermissionDenied), does}, {refused(root, rpctypes.ErrGRPCInvalidAuthToken), does},
 		{refused(model.Caller{}, rpctypes.ErrGRPCUserEmpty), ""}, {refused(root, rpctypes.ErrGRPCTimeout), ""},
 	} {
-		_, v := access.Check(access.Run{CommittedLog: story(), History: c.history, TokenExpired: never})
+		_, v := access.Check(access.Run{CommittedLog: story(), History: c.history,
+			TokenExpired: never})
 		logtest.WantViolation(t, v, c.want)
 	}
 }
@@ -141,7 +143,8 @@ func TestWatchesTellWhatTheirClientsMaySee(t *testing.T) {
 		{"after that", false, []watches.Received{told(7, created), told(8, event)}, watched},
 		{"begun after that", false, []watches.Received{told(8, created)}, watched},
 		{"it ends", true, []watches.Received{told(7, created), told(8, forbidden)}, ""},
-		{"it ends too early", true, []watches.Received{told(7, created), told(7, forbidden)}, watched},
+		{"it ends too early", true, []watches.Received{told(7, created), told(7, forbidden)},
+			watched},
 		{"it does not end", true, []watches.Received{told(7, created)}, ended},
 	} {
 		t.Run(c.name, func(t *testing.T) {

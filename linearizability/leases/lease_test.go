@@ -181,7 +181,8 @@ func TestALeaseCanLiveAgain(t *testing.T) {
 	for ended, want := range map[int64]string{185: "", 175: "no lease ends early", 200: "every lease ends"} {
 		log, when := NewTimedLog(At(40, &pb.LeaseGrantRequest{ID: 7, TTL: 10}), At(100, &pb.LeaseRevokeRequest{ID: 7}),
 			At(120, &pb.LeaseGrantRequest{ID: 7, TTL: 5}), At(ended, &pb.LeaseRevokeRequest{ID: 7}))
-		WantViolation(t, Check(NewCommittedLog(log, when), []*Record{first, again}, nil, bounds), want)
+		WantViolation(t, Check(NewCommittedLog(log, when), []*Record{first, again}, nil, bounds),
+			want)
 	}
 }
 
@@ -202,5 +203,6 @@ func TestTheLongestLease(t *testing.T) {
 	WantViolation(t, Check(NewCommittedLog(log, when), []*Record{record}, nil, bounds), "")
 	log = append(log, NewLog(&pb.LeaseRevokeRequest{ID: 7})[0])
 	log[1].Index = 900
-	WantViolation(t, Check(NewCommittedLog(log, when), []*Record{record}, nil, bounds), "no lease ends early")
+	WantViolation(t, Check(NewCommittedLog(log, when), []*Record{record}, nil, bounds),
+		"no lease ends early")
 }

@@ -26,7 +26,8 @@ func (ch *checker) checkTTLDecreases(r *Record) *linearizability.Violation {
 		}
 		timerStart, extension := int64(0), int64(0)
 		for _, lt := range ch.lifetimes {
-			if startedAt := ch.committedLog.AppliedAt(lt.grantPos).Time; lt.id == r.ID && startedAt <= a.Until {
+			if startedAt := ch.committedLog.AppliedAt(lt.grantPos).Time; lt.id == r.ID &&
+				startedAt <= a.Until {
 				timerStart = max(timerStart, startedAt, min(ch.leaderAppliedAt(lt.grantPos), a.Until))
 			}
 		}

@@ -83,8 +83,9 @@ func (ch *checker) aliveClaim(id int64, a TTLCall) *claim {
 	if pos := ch.committedLog.PositionOf(a.Revision); pos != linearizability.NoPosition {
 		from = pos + 1
 	}
-	return &claim{from: from, to: ch.committedLog.AppliedByTime(a.Until), revision: a.Revision, orLater: true,
-		holds: func(ls *leaseState) bool { return ls.keys[id] != nil },
+	return &claim{from: from, to: ch.committedLog.AppliedByTime(a.Until), revision: a.Revision,
+		orLater: true,
+		holds:   func(ls *leaseState) bool { return ls.keys[id] != nil },
 		violation: func() *linearizability.Violation {
 			return linearizability.NewViolation("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
 				linearizability.FormatTime(a.Until), a.Revision, id).WithSubject(subject(id, a.SentAt, a.Until))

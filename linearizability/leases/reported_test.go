@@ -36,7 +36,8 @@ func TestListsNameAllLeases(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			revoked := &Record{ID: 7, Revokes: []TimedCall{act(Succeeded, 49, 50)}}
-			WantViolation(t, Check(committedLog, []*Record{revoked}, []List{c.list}, bounds), c.want)
+			WantViolation(t, Check(committedLog, []*Record{revoked}, []List{c.list}, bounds),
+				c.want)
 		})
 	}
 }
@@ -61,7 +62,8 @@ func TestTimeToLiveReportsKeys(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			look := TTLCall{TimedCall: act(Succeeded, int64(c.call)/10, int64(c.call)/10+1), TTL: 10, Remaining: 9, WithKeys: true, Keys: c.keys,
 				Call: c.call, Return: c.call + 4, Revision: c.revision}
-			record := &Record{ID: 7, TimeToLives: []TTLCall{look}, Revokes: []TimedCall{act(Succeeded, 49, 50)}}
+			record := &Record{ID: 7, TimeToLives: []TTLCall{look},
+				Revokes: []TimedCall{act(Succeeded, 49, 50)}}
 			WantViolation(t, Check(committedLog, []*Record{record}, nil, bounds), c.want)
 		})
 	}

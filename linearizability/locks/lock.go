@@ -38,7 +38,9 @@ type Record struct {
 // Check checks mutual exclusion, fencing, and that every queue key was requested. The records must
 // include all calls, even those without a response. No other keys may be under a lock's name, and
 // clients may use its keys only in transaction compares.
-func Check(t *linearizability.CommittedLog, locks []*Record, b leases.Bounds) *linearizability.Violation {
+func Check(
+	t *linearizability.CommittedLog, locks []*Record, b leases.Bounds,
+) *linearizability.Violation {
 	byName, names := groupByName(locks)
 	fences := findFences(t)
 	for _, name := range names {

@@ -8,7 +8,9 @@ import (
 // checkKeysKept checks that a queue key is deleted only with its lease, by an unlock or
 // resignation, or when an ungranted call ends. A stale leader key or the end of an earlier call
 // must delete nothing. Nor may a call that reported its key as lost.
-func checkKeysKept(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
+func checkKeysKept(
+	t *linearizability.CommittedLog, q *queue, locks []*Record,
+) *linearizability.Violation {
 	for _, lt := range q.lifetimes {
 		if lt.to == linearizability.NoPosition || t.Log()[lt.to-1].Request.GetLeaseRevoke() != nil {
 			continue
@@ -72,7 +74,8 @@ func checkHandover(t *linearizability.CommittedLog, q *queue, locks []*Record, f
 		ownerSince := t.AppliedAt(own.from - 1).Time
 		for _, l := range locks {
 			deadline, ok := faultFree.Deadline(max(ownerSince, l.SentAt))
-			if !ok || l.SentAt < faultFree.From || l.Lease == nil || l.Lease.ID != own.kv.GetLease() {
+			if !ok || l.SentAt < faultFree.From || l.Lease == nil ||
+				l.Lease.ID != own.kv.GetLease() {
 				continue
 			}
 			if l.EndedAt > deadline && endTime(t, own.span) > deadline {

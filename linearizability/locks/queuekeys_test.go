@@ -61,7 +61,8 @@ func TestAQueueMovesOnInFaultFreeTimes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newLockStory()
-			s.a.SentAt, s.a.EndedAt, s.b.SentAt, s.b.EndedAt = 35*Tenth, 45*Tenth, 45*Tenth, 85*Tenth
+			s.a.SentAt, s.a.EndedAt, s.b.SentAt, s.b.EndedAt = 35*Tenth, 45*Tenth, 45*Tenth,
+				85*Tenth
 			c.change(s)
 			log, when := NewTimedLog(s.entries...)
 			WantViolation(t, CheckLatency(NewCommittedLog(log, when), []*Record{s.a, s.b}, FaultFreePeriod{From: 30 * Tenth, To: 150 * Tenth, MaxLatency: 15 * Tenth}), c.want)

@@ -27,7 +27,8 @@ func TestCheckBackups(t *testing.T) {
 		return &Backup{Index: log[n-1].Index, Revision: s.Revision(), CompactRevision: s.CompactRevision(), Hash: hash.GetHash(), Leases: s.Leases(), AuthRevision: 1}
 	}
 	const invariant = "what a backup restores is one state of the log"
-	logtest.WantViolation(t, CheckBackups(log, []*Backup{after(1), after(3), after(3), after(5)}), "")
+	logtest.WantViolation(t, CheckBackups(log, []*Backup{after(1), after(3), after(3), after(5)}),
+		"")
 	for name, change := range map[string]func(*Backup){
 		"an earlier entry":       func(b *Backup) { b.Index = log[1].Index },
 		"a key less":             func(b *Backup) { b.Hash++ },

@@ -47,7 +47,9 @@ func (c *MembershipChanges) Check(index uint64, roster Membership) *linearizabil
 	return nil
 }
 
-func (c *MembershipChanges) check(a *ackedChange, index uint64, roster *Membership) *linearizability.Violation {
+func (c *MembershipChanges) check(
+	a *ackedChange, index uint64, roster *Membership,
+) *linearizability.Violation {
 	isLearner := roster.ListsAsLearner(a.id)
 	isVoter := roster.Has(a.id) && !isLearner
 	removed := slices.ContainsFunc(c.removals[a.id], func(removedAt uint64) bool { return a.index < removedAt && removedAt <= index })
@@ -59,7 +61,8 @@ func (c *MembershipChanges) check(a *ackedChange, index uint64, roster *Membersh
 	case (a.isVoter || a.isLearner) && removed && !isVoter && !isLearner:
 		return nil
 	}
-	return linearizability.NewViolation("an acknowledged change of the members is never undone", nil,
+	return linearizability.NewViolation("an acknowledged change of the members is never undone",
+		nil,
 		"a change of %x (voter: %v, learner: %v) was acknowledged at entry %d, but after entry %d there are voters %x and learners %x",
 		a.id, a.isVoter, a.isLearner, a.index, index, roster.Voters, roster.Learners).WithSubject(linearizability.Subject{Members: []uint64{a.id}, Entries: []uint64{a.index, index}})
 }

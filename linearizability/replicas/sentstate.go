@@ -95,7 +95,8 @@ func (p *SentState) check(member uint64, s StoredState, invariant, prefix string
 	case !replaced && s.Last < p.ackedIndex:
 		return violation("with the entries up to %d, though it has acknowledged entry %d", s.Last, p.ackedIndex)
 	case s.PendingConfChanges > 1:
-		return violation("with a configuration that is %d changes behind its log", s.PendingConfChanges)
+		return violation("with a configuration that is %d changes behind its log",
+			s.PendingConfChanges)
 	}
 	return nil
 }

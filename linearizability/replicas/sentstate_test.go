@@ -17,7 +17,8 @@ func TestSentState_HoldsADiskToWhatWasSaid(t *testing.T) {
 	p.Voted(3, 7)
 	p.Acknowledged(3, 4, logOf(1, 2, 3, 3))
 	disk := func(term, vote uint64, terms ...uint64) StoredState {
-		return StoredState{Term: term, Vote: vote, Last: uint64(len(terms)), TermOf: logOf(terms...)}
+		return StoredState{Term: term, Vote: vote, Last: uint64(len(terms)),
+			TermOf: logOf(terms...)}
 	}
 	behind := disk(3, 7, 1, 2, 3, 3)
 	behind.PendingConfChanges = 2
@@ -50,7 +51,8 @@ func TestCommits_AreTheSameEverywhere(t *testing.T) {
 	if v := c.Advanced(1, 3, 0, 3, logOf(1, 2, 3)); v != nil {
 		t.Fatal(v)
 	}
-	if c.Advanced(2, 3, 0, 2, logOf(1, 2, 2)) != nil || c.Advanced(2, 3, 2, 3, logOf(1, 2, 2)) == nil {
+	if c.Advanced(2, 3, 0, 2, logOf(1, 2, 2)) != nil ||
+		c.Advanced(2, 3, 2, 3, logOf(1, 2, 2)) == nil {
 		t.Error("entry 2 is the same, and entry 3 is not")
 	}
 	if c.Elected(2, 4, 2, logOf(1, 2)) == nil || c.Elected(2, 4, 3, logOf(1, 2, 2)) == nil {

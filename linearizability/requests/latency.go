@@ -20,7 +20,9 @@ type Wait struct {
 // CheckLatency checks bounded latency. In a fault-free period, each call gets a response within the
 // bound, and none fails with a timeout or for lack of a leader. At other times, timeouts are
 // allowed. Do not pass calls that wait for other clients, such as Lock.
-func CheckLatency(waits []Wait, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+func CheckLatency(
+	waits []Wait, faultFree linearizability.FaultFreePeriod,
+) *linearizability.Violation {
 	for _, w := range waits {
 		deadline, ok := faultFree.Deadline(w.SentAt)
 		if !ok || w.SentAt < faultFree.From {

@@ -32,7 +32,8 @@ func TestCallsAreAnsweredSoonInFaultFreeTimes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.wait.Description = "a call"
-			logtest.WantViolation(t, requests.CheckLatency([]requests.Wait{c.wait}, faultFree), c.want)
+			logtest.WantViolation(t, requests.CheckLatency([]requests.Wait{c.wait}, faultFree),
+				c.want)
 		})
 	}
 }

@@ -22,7 +22,9 @@ const MemberClient = -1
 // The result is only for CheckPorcupine: CheckWitness would check the log against itself.
 // ResolveUnknown may run before or after. An added operation belongs to its keys' group, so a
 // lock's keys must share a group with the transactions that they fence.
-func WithMemberWrites(t *linearizability.CommittedLog, h linearizability.History) linearizability.History {
+func WithMemberWrites(
+	t *linearizability.CommittedLog, h linearizability.History,
+) linearizability.History {
 	writes := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
 	for i := range h {
 		switch o := &h[i]; {

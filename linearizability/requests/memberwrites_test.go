@@ -145,7 +145,8 @@ func TestTheSearchKnowsOfLocks(t *testing.T) {
 func TestEndsOfLeasesAreAlwaysAdded(t *testing.T) {
 	revoke := &pb.LeaseRevokeRequest{ID: 7}
 	log := NewLog(&pb.LeaseGrantRequest{ID: 7, TTL: 5}, revoke)
-	got := WithMemberWrites(NewCommittedLog(log, ApplyTime), History{{Call: 10, Return: Never, Request: revoke}})
+	got := WithMemberWrites(NewCommittedLog(log, ApplyTime),
+		History{{Call: 10, Return: Never, Request: revoke}})
 	if len(got) != 2 || got[1].Index != 5 {
 		t.Errorf("%+v", got)
 	}

@@ -16,7 +16,9 @@ import (
 // matches an entry gets its position, and the earliest return of any operation after it in the log.
 // Its outcome stays Unknown, as it has no response. Equal requests of unknown outcome stay
 // unchanged if any is in the log.
-func ResolveUnknown(log []linearizability.Applied, h linearizability.History) linearizability.History {
+func ResolveUnknown(
+	log []linearizability.Applied, h linearizability.History,
+) linearizability.History {
 	settled := slices.Clone(h)
 	claimed := make(map[logPosition]bool)
 	unknown := make(map[string][]int)

@@ -15,7 +15,9 @@ import (
 
 // CheckReserve checks NOSPACE alarms that have a reserve. Stored data stays within the reserve, and
 // writes that fit it succeed.
-func CheckReserve(t *linearizability.CommittedLog, h linearizability.History) *linearizability.Violation {
+func CheckReserve(
+	t *linearizability.CommittedLog, h linearizability.History,
+) *linearizability.Violation {
 	if v := checkBound(t.Log(), t); v != nil {
 		return v
 	}

@@ -32,7 +32,8 @@ func TestReserve_IsABound(t *testing.T) {
 		1500: "what is stored with the space used up stays within the reserve",
 	} {
 		log := logtest.NewLog(entries...)
-		committedLog := linearizability.NewCommittedLog(log, logtest.ApplyTime) // in which nobody has raised an alarm
+		committedLog := linearizability.NewCommittedLog(log,
+			logtest.ApplyTime) // in which nobody has raised an alarm
 		seen := slices.Clone(log)
 		seen[raised].Request = &pb.InternalRaftRequest{Alarm: raise(reserve)}
 		logtest.WantViolation(t, CheckBound(seen, committedLog), want)

@@ -60,7 +60,9 @@ func (h *Retention) compactableRevision(t *linearizability.CommittedLog, now, ag
 
 // checkCompactedInTime checks each second of each tenure, once the leader has had time to learn its
 // revisions' ages and to compact.
-func (h *Retention) checkCompactedInTime(t *linearizability.CommittedLog) *linearizability.Violation {
+func (h *Retention) checkCompactedInTime(
+	t *linearizability.CommittedLog,
+) *linearizability.Violation {
 	const second = 1_000_000_000
 	maxLag := h.CheckInterval
 	if h.Time > 0 {

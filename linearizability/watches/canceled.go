@@ -7,7 +7,9 @@ import (
 // checkCancelOrder checks that a stream responds to create and cancel requests in order: a created
 // response follows the responses to all earlier cancels. parseWatch checks that a canceled watch
 // stays silent.
-func checkCancelOrder(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
+func checkCancelOrder(
+	t *linearizability.CommittedLog, watches []*Record,
+) *linearizability.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		for _, canceled := range stream {
 			if canceled.CancelCall == 0 {
@@ -20,7 +22,8 @@ func checkCancelOrder(t *linearizability.CommittedLog, watches []*Record) *linea
 				endedAt = canceled.cancelResponse.Stamp
 			}
 			for _, w := range stream {
-				if w.Call > canceled.CancelCall && len(w.Responses) > 0 && w.Responses[0].Stamp < endedAt {
+				if w.Call > canceled.CancelCall && len(w.Responses) > 0 &&
+					w.Responses[0].Stamp < endedAt {
 					return canceled.violation("a cancel is answered", "its cancel request at %s had no response by %s, when the later request for watch %d had one",
 						linearizability.FormatTime(canceled.CancelCall), linearizability.FormatTime(w.Responses[0].Stamp), w.index)
 				}
@@ -37,7 +40,8 @@ func freesID(t Received) bool {
 
 // Compacted reports whether a compaction has canceled the watch.
 func (re *Record) Compacted() bool {
-	return len(re.Responses) > 0 && re.Responses[len(re.Responses)-1].Response.GetCompactRevision() > 0
+	return len(re.Responses) > 0 &&
+		re.Responses[len(re.Responses)-1].Response.GetCompactRevision() > 0
 }
 
 // RecordCancelResponse records the only response that may follow a compaction response: the one to

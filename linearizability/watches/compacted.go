@@ -29,7 +29,8 @@ func checkCancelReason(w *parsedWatch) *linearizability.Violation {
 		return w.violation("compacted", "it was canceled at %s for compact_revision %d, but its next revision is %d", linearizability.FormatTime(m.stamp), m.compactRevision, next)
 	}
 	for _, c := range w.committedLog.Compactions() {
-		if c.Revision == m.compactRevision && w.committedLog.AppliedAt(c.Position).Stamp <= m.stamp {
+		if c.Revision == m.compactRevision &&
+			w.committedLog.AppliedAt(c.Position).Stamp <= m.stamp {
 			return nil
 		}
 	}

@@ -54,7 +54,8 @@ func TestWatchesAreCreatedAsAsked(t *testing.T) {
 			first := &Record{Stream: stream, Call: 640, Request: &pb.WatchCreateRequest{Key: []byte("z"), WatchId: 5}, Responses: []Received{withID(created(641, 4), 5)}}
 			then := &Record{Stream: stream, Call: 660, Responses: []Received{c.answer},
 				Request: &pb.WatchCreateRequest{Key: []byte(c.key), RangeEnd: []byte(c.end), StartRevision: c.start, WatchId: c.id}}
-			WantViolation(t, Check(NewCommittedLog(watchLog(), ApplyTime), []*Record{first, then}), c.want)
+			WantViolation(t, Check(NewCommittedLog(watchLog(), ApplyTime), []*Record{first, then}),
+				c.want)
 		})
 	}
 }

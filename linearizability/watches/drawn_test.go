@@ -193,7 +193,8 @@ func TestWrongWatchesAreFound(t *testing.T) {
 		case "repeat":
 			r.Events = slices.Insert(r.Events, at.event, e)
 		case "repeat at the end":
-			w.Responses = append(w.Responses, tell(w.Responses[len(w.Responses)-1].Stamp, after[len(after)-1], e))
+			w.Responses = append(w.Responses,
+				tell(w.Responses[len(w.Responses)-1].Stamp, after[len(after)-1], e))
 		case "value":
 			e.Kv.Value = append(e.Kv.Value, '!')
 		case "revision":

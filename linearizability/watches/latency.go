@@ -53,7 +53,8 @@ func (s streamWatches) checkLatency(t *linearizability.CommittedLog, faultFree l
 	responses := s.progressResponses()
 	for _, requestedAt := range s[0].Stream.ProgressRequests {
 		deadline, ok := faultFree.Deadline(requestedAt)
-		if !ok || requestedAt < faultFree.From || !s.mustReportProgress(t, faultFree, requestedAt, deadline) {
+		if !ok || requestedAt < faultFree.From ||
+			!s.mustReportProgress(t, faultFree, requestedAt, deadline) {
 			continue
 		}
 		i := slices.IndexFunc(responses, func(a Received) bool {
@@ -105,7 +106,9 @@ func (re *Record) activeUntil() int64 {
 }
 
 // checkEventLatency assumes that the received events are the expected ones, in order: see Check.
-func (w *parsedWatch) checkEventLatency(faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+func (w *parsedWatch) checkEventLatency(
+	faultFree linearizability.FaultFreePeriod,
+) *linearizability.Violation {
 	var receivedAt []int64 // by event
 	for _, received := range w.Responses {
 		for range received.Response.GetEvents() {

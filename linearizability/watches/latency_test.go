@@ -48,7 +48,8 @@ func TestWatchesTellSoonInFaultFreeTimes(t *testing.T) {
 		{"not notified", func(w *Record) { w.Request.ProgressNotify, w.Stream.NotifyDue = true, at(710, 800) }, late},
 		{"notified", func(w *Record) {
 			w.Request.ProgressNotify, w.Stream.NotifyDue = true, at(710, 800)
-			w.Responses = append(w.Responses[:4:4], append([]Received{tell(805, 5)}, w.Responses[4:]...)...)
+			w.Responses = append(w.Responses[:4:4],
+				append([]Received{tell(805, 5)}, w.Responses[4:]...)...)
 		}, ""},
 		{"nobody asked to be notified", func(w *Record) { w.Stream.NotifyDue = at(710, 800) }, ""},
 
@@ -70,7 +71,8 @@ func TestWatchesTellSoonInFaultFreeTimes(t *testing.T) {
 			w := rightWatch(by)
 			w.Stream, w.SentAt = &Stream{}, at(650)[0]
 			c.change(w)
-			WantViolation(t, CheckLatency(NewCommittedLog(log, ApplyTime), []*Record{w}, faultFree), c.want)
+			WantViolation(t, CheckLatency(NewCommittedLog(log, ApplyTime), []*Record{w}, faultFree),
+				c.want)
 		})
 	}
 }

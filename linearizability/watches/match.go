@@ -28,7 +28,8 @@ func checkEventsMatch(w *parsedWatch) *linearizability.Violation {
 // unknownEventViolation returns the violation for an event that is not in the log. It includes the
 // differences from a real event with that key and revision.
 func (w *parsedWatch) unknownEventViolation(e *mvccpb.Event, stamp uint64) *linearizability.Violation {
-	v := w.eventViolation(e, stamp, "true", "the log has no event %s", linearizability.FormatMessage(e))
+	v := w.eventViolation(e, stamp, "true", "the log has no event %s",
+		linearizability.FormatMessage(e))
 	for _, actual := range w.committedLog.EventsWithKey(linearizability.EventKeyOf(e)) {
 		v.Differences = linearizability.Differences(e.GetKv(), actual.GetKv())
 	}

@@ -24,7 +24,8 @@ type Record struct {
 	SentAt              int64  // true time of the request, in nanoseconds
 	// Stream is the watch's stream. Nil means a separate, unrecorded stream.
 	Stream *Stream
-	// Received is the watch's responses, in order. A progress response for the whole stream (watch_id
+	// Received is the watch's responses, in order. A progress response for the whole stream
+	// (watch_id
 	// -1) is recorded for each watch that was active then. Recording stops once another watch
 	// resumes this one.
 	Responses []Received

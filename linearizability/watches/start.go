@@ -21,7 +21,9 @@ func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 
 // checkCreatedRevisions checks that a process never goes back. A created response's revision is no
 // older than any that the process sent to a watch before the request.
-func checkCreatedRevisions(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
+func checkCreatedRevisions(
+	t *linearizability.CommittedLog, watches []*Record,
+) *linearizability.Violation {
 	type process struct{ member, incarnation uint64 }
 	type header struct {
 		stamp    uint64

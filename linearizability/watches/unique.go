@@ -12,7 +12,8 @@ func checkUnique(w *parsedWatch) *linearizability.Violation {
 		name := linearizability.EventKeyOf(e)
 		received[name]++
 		if received[name] > max(1, len(w.committedLog.EventsWithKey(name))) {
-			return w.eventViolation(e, 0, "unique", "it repeats %s", linearizability.FormatMessage(e))
+			return w.eventViolation(e, 0, "unique", "it repeats %s",
+				linearizability.FormatMessage(e))
 		}
 	}
 	return nil

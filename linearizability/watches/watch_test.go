@@ -198,7 +198,8 @@ func TestWatchInvariants(t *testing.T) {
 		{"one half before the other", func(w *Record) { w.Responses[5] = tell(1005, 7, by[7][1], by[7][0]) }, "atomic"},
 		{"half of one that is not the last", func(w *Record) { w.Responses[1] = tell(652, 4, by[2][0], by[3][0]) }, "atomic"},
 		{"half of one in the middle", func(w *Record) {
-			w.Responses = slices.Replace(w.Responses, 1, 4, tell(705, 5, by[2][0], by[3][0], by[5][0]))
+			w.Responses = slices.Replace(w.Responses, 1, 4,
+				tell(705, 5, by[2][0], by[3][0], by[5][0]))
 		}, "atomic"},
 		{"fragments", fragmented, ""},
 		{"fragments that nobody asked for", func(w *Record) { fragmented(w); w.Request.Fragment = false }, "atomic"},
@@ -352,7 +353,8 @@ func TestWatchesCatchUp(t *testing.T) {
 			w := rightWatch(by)
 			c.change(w)
 			committedLog := NewCommittedLog(log, ApplyTime)
-			WantViolation(t, CheckCaughtUp(committedLog, []*Record{w}, committedLog.Revision()), c.want)
+			WantViolation(t, CheckCaughtUp(committedLog, []*Record{w}, committedLog.Revision()),
+				c.want)
 		})
 	}
 	w := rightWatch(by)
@@ -365,7 +367,8 @@ func TestAMembersNowOnlyGrows(t *testing.T) {
 	by := eventsOf(t, log)
 	first, then := rightWatch(by), rightWatch(by)
 	then.Call, then.Request.StartRevision, then.Responses = 1020, 0, []Received{created(1021, 6)}
-	WantViolation(t, Check(NewCommittedLog(log, ApplyTime), []*Record{first, then}), "never goes back")
+	WantViolation(t, Check(NewCommittedLog(log, ApplyTime), []*Record{first, then}),
+		"never goes back")
 	then.Incarnation = 2
 	WantViolation(t, Check(NewCommittedLog(log, ApplyTime), []*Record{first, then}), "")
 	then.Incarnation, then.Responses[0].Response.Header.Revision = 0, 7

@@ -167,7 +167,8 @@ func New(c Config, b Backend) (*Server, error) {
 	srv.registerMetrics(c.Registry)
 	var err error
 	srv.web, err = web.New(web.Config{
-		Member: c.Member, FilesMissing: c.FilesMissing, Stuck: c.Stuck, Vars: c.Vars, Registry: c.Registry,
+		Member: c.Member, FilesMissing: c.FilesMissing, Stuck: c.Stuck, Vars: c.Vars,
+		Registry:     c.Registry,
 		MessageBytes: frontend.MessageBytes(c.Limits), Exemplars: c.Tracer != nil,
 		HealthTimeout: c.HealthTimeout, Starting: c.Starting, Budget: srv.budget,
 	}, b, &srv.inProcess)
@@ -186,7 +187,9 @@ func New(c Config, b Backend) (*Server, error) {
 
 // Serve serves l in the background, until Close. With credentials it requires TLS, unless plain
 // also allows plaintext.
-func (srv *Server) Serve(l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic) {
+func (srv *Server) Serve(
+	l net.Listener, credentials *tls.Credentials, plain bool, traffic Traffic,
+) {
 	s := listen.NewSplitter(l, credentials, plain, srv.logRejection)
 	if srv.holdClients.Load() && !listen.InProcess(l.Addr()) {
 		s.Hold(srv.starting, isDiagnostic)
@@ -208,7 +211,8 @@ func (srv *Server) Serve(l net.Listener, credentials *tls.Credentials, plain boo
 	srv.serving.Go(func() { _ = srv.conns.Serve(s.HTTP2, scope) })
 	srv.serving.Go(func() {
 		if err := s.Serve(); err != nil && err != net.ErrClosed {
-			srv.log.Warn("stopped accepting clients", zap.String("address", l.Addr().String()), zap.Error(err))
+			srv.log.Warn("stopped accepting clients", zap.String("address", l.Addr().String()),
+				zap.Error(err))
 		}
 	})
 }
@@ -219,7 +223,8 @@ func (srv *Server) logRejection(r listen.Rejection) {
 		srv.rejections.Record(r.TLS, r.Err)
 		return
 	}
-	srv.log.Debug("rejected connection on client endpoint", zap.String("remote-addr", r.Conn.RemoteAddr().String()), zap.String("server-name", ""), zap.Error(r.Err))
+	srv.log.Debug("rejected connection on client endpoint", zap.String("remote-addr",
+		r.Conn.RemoteAddr().String()), zap.String("server-name", ""), zap.Error(r.Err))
 }
 
 // SetNotServing makes gRPC health checks report that the member no longer serves clients.

@@ -37,7 +37,8 @@ type connConfig struct {
 	Start  func([]*frontend.Stream, *peerInfo)
 	// Accepts, if not nil, decides whether a new connection to a gRPC listener is served.
 	Accepts func(host string) bool
-	// ConnContext, if not nil, modifies the context of listenerScope.Plain requests, as in http.Server.
+	// ConnContext, if not nil, modifies the context of listenerScope.Plain requests, as in
+	// http.Server.
 	ConnContext func(context.Context, net.Conn) context.Context
 }
 
@@ -69,8 +70,9 @@ type method struct {
 
 // newConnServer returns a server without services.
 func newConnServer(c connConfig) *connServer {
-	s := &connServer{config: c, services: map[string]*grpc.ServiceInfo{}, methods: map[string]*method{},
-		conns: map[*conn]struct{}{}, startTime: time.Now()}
+	s := &connServer{config: c, services: map[string]*grpc.ServiceInfo{},
+		methods: map[string]*method{},
+		conns:   map[*conn]struct{}{}, startTime: time.Now()}
 	s.writers.init()
 	return s
 }

@@ -149,7 +149,8 @@ func TestRangeStream_SortedNeedsMemory(t *testing.T) {
 	})
 	kv := pb.NewKVClient(apitest.Dial(t, address).ActiveConnection())
 	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortOrder: pb.RangeRequest_DESCEND}
-	if _, err := drain(kv.RangeStream(apitest.TimeoutContext(t), all)); !errors.Is(err, call.ErrMemory) {
+	if _, err := drain(kv.RangeStream(apitest.TimeoutContext(t), all)); !errors.Is(err,
+		call.ErrMemory) {
 		t.Errorf("error %v", err)
 	}
 }

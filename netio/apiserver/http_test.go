@@ -150,7 +150,8 @@ func TestHTTP_ProfilesOnlyWhenAskedFor(t *testing.T) {
 }
 
 func TestHTTP_VarsOmitTheCommandLine(t *testing.T) {
-	_, text, _ := body(t, "GET", "http://"+listenAPIServer(t, apitest.NewSingle(), nil)+"/debug/vars", nil)
+	_, text, _ := body(t, "GET",
+		"http://"+listenAPIServer(t, apitest.NewSingle(), nil)+"/debug/vars", nil)
 	if !strings.Contains(text, `"memstats"`) || strings.Contains(text, "cmdline") {
 		t.Errorf("got %.300s", text)
 	}

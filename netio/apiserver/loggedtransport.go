@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/node/watch"
 )
 
-// loggedTransport adds the request log to an instrumentedTransport. It is a separate type, so that a
-// call takes no more memory or time while the log is off.
+// loggedTransport adds the request log to an instrumentedTransport. It is a separate type, so that
+// a call takes no more memory or time while the log is off.
 type loggedTransport struct {
 	*instrumentedTransport
 	logged *requestlog.Call

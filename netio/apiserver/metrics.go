@@ -87,10 +87,13 @@ func (m *methodTable) add(service string, methods []grpc.MethodInfo) {
 		method := &methodMetrics{service: service, name: methodInfo.Name, kind: kind,
 			finite: kind == unaryKind || kind == serverStreamKind && strings.HasPrefix(service, "etcdserverpb."), waitsForClients: methodInfo.Name == "Lock" || methodInfo.Name == "Campaign"}
 		if m.histogram != nil {
-			method.duration = m.histogram.WithLabelValues(method.name, method.service, method.kind).(prometheus.Histogram)
+			method.duration = m.histogram.WithLabelValues(method.name, method.service,
+				method.kind).(prometheus.Histogram)
 		}
-		if kind, ok := requestKinds[method.name]; ok && strings.HasPrefix(service, "etcdserverpb.") {
-			method.succeeded, method.failed = m.requests.WithLabelValues(kind, "true"), m.requests.WithLabelValues(kind, "false")
+		if kind, ok := requestKinds[method.name]; ok &&
+			strings.HasPrefix(service, "etcdserverpb.") {
+			method.succeeded, method.failed = m.requests.WithLabelValues(kind, "true"),
+				m.requests.WithLabelValues(kind, "false")
 		}
 		m.all = append(m.all, method)
 		m.byName["/"+service+"/"+methodInfo.Name] = method

@@ -101,7 +101,8 @@ func newPackedStore(t *testing.T) *packedStore {
 func (s *packedStore) list(t *testing.T, options ...grpc.CallOption) (*pb.RangeResponse, error) {
 	kv := pb.NewKVClient(apitest.Dial(t, opened(t, s.Single, nil)).ActiveConnection())
 	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: int64(len(s.values) - 1)}
-	return kv.Range(apitest.TimeoutContext(t), all, append(options, grpc.MaxCallRecvMsgSize(1<<30))...)
+	return kv.Range(apitest.TimeoutContext(t), all,
+		append(options, grpc.MaxCallRecvMsgSize(1<<30))...)
 }
 
 func TestRange_UnpacksValuesAsItSendsThem(t *testing.T) {

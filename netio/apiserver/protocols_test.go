@@ -86,8 +86,8 @@ func (k kind) onlyCreated(answer string) bool {
 		!strings.Contains(answer, "grpc:")
 }
 
-// entryPoint makes a call, and returns its first answer as a text, or its error. For a watch that is the
-// first after its creation.
+// entryPoint makes a call, and returns its first answer as a text, or its error. For a watch that
+// is the first after its creation.
 type entryPoint func(t *testing.T, ctx context.Context, address string, k kind, request proto.Message) string
 
 func byGRPC(options ...grpc.CallOption) entryPoint {
@@ -286,7 +286,8 @@ func TestCalls_ABugCostsOneOfThem(t *testing.T) {
 	defer d.Close(context.Background())
 	conn, ctx := bare(t, address), apitest.TimeoutContext(t)
 	callBoth := func() [2]error {
-		_, add := pb.NewAuthClient(conn).UserAdd(ctx, &pb.AuthUserAddRequest{Name: "a", Password: "b"})
+		_, add := pb.NewAuthClient(conn).UserAdd(ctx,
+			&pb.AuthUserAddRequest{Name: "a", Password: "b"})
 		_, report := inspectpb.NewInspectClient(conn).Report(ctx, new(inspectpb.ReportRequest))
 		return [2]error{add, report}
 	}

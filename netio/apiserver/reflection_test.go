@@ -96,7 +96,8 @@ func TestReflection_EachServiceCanBeResolved(t *testing.T) {
 			}
 		}
 	}
-	if len(served) != len(srv.conns.GetServiceInfo()) || !slices.Contains(served, "etcdserverpb.KV") {
+	if len(served) != len(srv.conns.GetServiceInfo()) ||
+		!slices.Contains(served, "etcdserverpb.KV") {
 		t.Errorf("listed are %q", served)
 	}
 	if f := byName("kv.proto"); f.GetPackage() != "mvccpb" {

@@ -27,8 +27,9 @@ func http2Config(c *config.Member) http2.Config {
 // initConns creates the server of HTTP/2 connections, and registers all services.
 func (srv *Server) initConns() {
 	srv.conns = newConnServer(connConfig{
-		HTTP2: http2Config(&srv.config.Member), MaxMessage: frontend.MessageBytes(srv.config.Limits),
-		Codec: srv.frontend.Codec, Stream: srv.interceptStream, ConnContext: web.WithConn,
+		HTTP2:      http2Config(&srv.config.Member),
+		MaxMessage: frontend.MessageBytes(srv.config.Limits),
+		Codec:      srv.frontend.Codec, Stream: srv.interceptStream, ConnContext: web.WithConn,
 		Lookup: frontend.Lookup, Start: srv.startCalls,
 		Budget: srv.budget, Accepts: srv.frontend.Accepts,
 	})

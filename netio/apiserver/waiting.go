@@ -57,13 +57,16 @@ func (srv *Server) waiting() (all []noderequest.Waiting) {
 	return appendQueues(all, srv.budget.Waiting(), causeMemory)
 }
 
-func appendQueues(all []noderequest.Waiting, queues []serve.Queue, cause noderequest.Cause) []noderequest.Waiting {
+func appendQueues(
+	all []noderequest.Waiting, queues []serve.Queue, cause noderequest.Cause,
+) []noderequest.Waiting {
 	for i, q := range queues {
 		if i == maxReportedClients || q.Oldest < minReportedWait {
 			break
 		}
 		all = append(all,
-			noderequest.Waiting{Client: q.Client, Requests: q.Requests, Oldest: q.Oldest, For: cause})
+			noderequest.Waiting{Client: q.Client, Requests: q.Requests, Oldest: q.Oldest,
+				For: cause})
 	}
 	return all
 }

@@ -55,7 +55,8 @@ func (e *Environment) Begin(ctx context.Context, c *config.Member) error {
 		snapshot = ""
 	}
 	aborted := snapshot != "" && boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir)
-	isNew := datadir.CheckMemberDir(disk.System, c.DataDir) != nil // though it may hold foreign files
+	isNew := datadir.CheckMemberDir(disk.System,
+		c.DataDir) != nil // though it may hold foreign files
 	if !aborted && !isNew && !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}

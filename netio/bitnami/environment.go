@@ -68,8 +68,8 @@ var fileVariables = []string{
 	"ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH", "ETCD_PEER_AUTO_TLS",
 }
 
-// IsSecuritySetting reports whether a variable looks like a security setting. A member must not start if it
-// cannot apply one.
+// IsSecuritySetting reports whether a variable looks like a security setting. A member must not
+// start if it cannot apply one.
 func IsSecuritySetting(variable string) bool {
 	return slices.ContainsFunc([]string{"AUTH", "PASSWORD", "CERT", "KEY_FILE", "CA_FILE", "CRL", "TLS", "CIPHER", "ALLOW", "TRUST"}, func(keyword string) bool {
 		return strings.Contains(variable, keyword)

@@ -79,7 +79,8 @@ func TestProtector_ShadowOfAnOpenSourceServes(t *testing.T) {
 	}
 	c := loopbackConfig(t)
 	c.InitialClusterToken = "shadow"
-	c.Follow = []string{"http://" + startServer(t, loopbackConfig(t), server.Options{}).ClientAddr().String()}
+	c.Follow = []string{"http://" + startServer(t, loopbackConfig(t),
+		server.Options{}).ClientAddr().String()}
 	var options server.Options
 	protector := e.AuthEnabler(&c, &options)
 	shadow := startServer(t, c, options)

@@ -119,8 +119,8 @@ func (d *decoder) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// classifyError returns the download's error, if any, or else port.ErrObjectCorrupt. It does not wrap
-// err, which a caller could mistake for EOF.
+// classifyError returns the download's error, if any, or else port.ErrObjectCorrupt. It does not
+// wrap err, which a caller could mistake for EOF.
 func (d *decoder) classifyError(err error) error {
 	if d.raw.err != nil {
 		return d.raw.err

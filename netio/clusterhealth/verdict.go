@@ -1,6 +1,6 @@
-// Package clusterhealth has the one rule that sums up a cluster's health. detcdctl applies it to the
-// responses of its endpoints, for top and report. A member applies it to its own response, for the
-// web UI. With less evidence the result is Unchecked, and never Healthy.
+// Package clusterhealth has the one rule that sums up a cluster's health. detcdctl applies it to
+// the responses of its endpoints, for top and report. A member applies it to its own response, for
+// the web UI. With less evidence the result is Unchecked, and never Healthy.
 //
 // Concurrency: it has no state.
 package clusterhealth

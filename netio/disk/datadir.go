@@ -59,8 +59,9 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 		}
 	}
 	d := &Dir{}
-	opts := datadir.Options{WALDir: o.WALDir, IgnoreOldFiles: o.IgnoreFormerMember, Unlock: d.unlock,
-		Lock: func(dir string) error { return d.lock(dir, dir != member) },
+	opts := datadir.Options{WALDir: o.WALDir, IgnoreOldFiles: o.IgnoreFormerMember,
+		Unlock: d.unlock,
+		Lock:   func(dir string) error { return d.lock(dir, dir != member) },
 	}
 	var err error
 	if o.WALDir != "" {

@@ -172,8 +172,8 @@ func (d *FileDisk) SyncDir() error {
 	return d.retryOnFDExhaustion(d.dir, func() error { return syncDir(d.dir) })
 }
 
-// FreeSpace implements port.Disk. It returns the free space available to this user, including that of
-// removed files which are still being freed.
+// FreeSpace implements port.Disk. It returns the free space available to this user, including that
+// of removed files which are still being freed.
 func (d *FileDisk) FreeSpace() (int64, error) {
 	bytes, err := freeBytes(d.dir)
 	if err != nil {

@@ -257,7 +257,8 @@ func TestOpenDir_NoticesThatFORMATWasCutShort(t *testing.T) {
 		}
 		d := mustOpenDir(t, path, DirOptions{})
 		if !d.HasRun() || !holdsLog(d.WAL().Dir()) || d.HasLegacyLayout() != (build != "") {
-			t.Errorf("build %q, without it: lived %v, beside %v", build, d.HasRun(), d.HasLegacyLayout())
+			t.Errorf("build %q, without it: lived %v, beside %v", build, d.HasRun(),
+				d.HasLegacyLayout())
 		}
 		if err := d.Close(); err != nil {
 			t.Fatal(err)

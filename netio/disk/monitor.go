@@ -55,9 +55,9 @@ type dirHandle struct {
 	dir  *os.File
 }
 
-// ErrFilesMissing means that a member's files are out of place: deleted, moved, replaced, truncated or
-// unmounted. Dir.FilesMissing returns it wrapped, and Options.ObserveShortage receives it when an
-// operation waits for them.
+// ErrFilesMissing means that a member's files are out of place: deleted, moved, replaced, truncated
+// or unmounted. Dir.FilesMissing returns it wrapped, and Options.ObserveShortage receives it when
+// an operation waits for them.
 var ErrFilesMissing = datadir.ErrFilesMissing
 
 const (
@@ -154,9 +154,9 @@ func (d *FileDisk) waitForDir() error {
 	}
 }
 
-// StartMonitoring starts monitoring the member, WAL and (if it exists) snapshot directories. While one is
-// missing or replaced, the disks complete no writes, and FilesMissing returns an error. Call it
-// once, after the member's files exist.
+// StartMonitoring starts monitoring the member, WAL and (if it exists) snapshot directories. While
+// one is missing or replaced, the disks complete no writes, and FilesMissing returns an error. Call
+// it once, after the member's files exist.
 func (d *Dir) StartMonitoring() {
 	for _, path := range d.RequiredDirs() {
 		if handle := openDirHandle(path); handle != nil {
@@ -168,8 +168,8 @@ func (d *Dir) StartMonitoring() {
 	d.snapshots.monitor.withLock(keep)
 }
 
-// FilesMissing returns an error that wraps ErrFilesMissing if the files are out of place. It confirms a failure
-// by a second check, after a short delay.
+// FilesMissing returns an error that wraps ErrFilesMissing if the files are out of place. It
+// confirms a failure by a second check, after a short delay.
 func (d *Dir) FilesMissing() error {
 	check := func() error {
 		_, err := d.wal.monitor.check()

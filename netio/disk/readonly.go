@@ -76,8 +76,8 @@ func (o *ReadOnly) Close() error {
 	return errors.Join(errs...)
 }
 
-// OpenShared opens another program's file for reading, with a shared lock. It returns ErrLocked if the
-// file is locked exclusively.
+// OpenShared opens another program's file for reading, with a shared lock. It returns ErrLocked if
+// the file is locked exclusively.
 func OpenShared(path string) (io.Closer, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -175,7 +175,8 @@ func (d *Driver) Ask(waits []calls.Wait) {
 // Propose proposes an internal request, rather than a client's, and waits until it is applied. The
 // member takes ownership of r. Errors are those of Wait.
 func (d *Driver) Propose(ctx context.Context, r *pb.InternalRaftRequest) (core.Applied, error) {
-	result := d.Wait(ctx, calls.Need{Kind: calls.Propose, Request: r, Priority: core.Priority{Urgent: true}})
+	result := d.Wait(ctx,
+		calls.Need{Kind: calls.Propose, Request: r, Priority: core.Priority{Urgent: true}})
 	return result.Applied, result.Err
 }
 

@@ -11,8 +11,8 @@ type turnHooks struct {
 	afterTurn func(idle func() bool)
 }
 
-// SetTurnHooks sets hooks that run before and after each turn, on the turn's goroutine. afterTurn may do
-// work that the turn has deferred, as long as idle returns true. It must not block.
+// SetTurnHooks sets hooks that run before and after each turn, on the turn's goroutine. afterTurn
+// may do work that the turn has deferred, as long as idle returns true. It must not block.
 func (d *Driver) SetTurnHooks(beforeTurn func(), afterTurn func(idle func() bool)) {
 	d.hooks.Store(&turnHooks{beforeTurn, afterTurn})
 }

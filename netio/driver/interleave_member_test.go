@@ -294,7 +294,8 @@ func (c *watcher) told(r *pb.WatchResponse) {
 	if r.GetWatchId() == watch.EveryWatch {
 		c.asked = 0
 		for _, rec := range c.records {
-			if len(rec.Responses) > 0 && !rec.Responses[len(rec.Responses)-1].Response.GetCanceled() {
+			if len(rec.Responses) > 0 &&
+				!rec.Responses[len(rec.Responses)-1].Response.GetCanceled() {
 				rec.Responses = append(rec.Responses, told)
 			}
 		}

@@ -5,8 +5,8 @@ import (
 	"runtime/debug"
 )
 
-// PanicError is delivered by Failed when the member's code panics. The member runs no further turn, as its
-// state cannot be trusted. Acknowledged writes are as safe as after a crash.
+// PanicError is delivered by Failed when the member's code panics. The member runs no further turn,
+// as its state cannot be trusted. Acknowledged writes are as safe as after a crash.
 type PanicError struct {
 	// Panic is the recovered value, and Stack its stack trace.
 	Panic any

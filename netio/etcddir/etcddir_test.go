@@ -53,7 +53,8 @@ func begun(t *testing.T) *statemachine.Machine {
 		t.Fatal(err)
 	}
 	apply(m, put("a", "1"), put("b", "2"), put("a", "3"))
-	m.RecoverAsNew(m.Published().Members(), m.Published().ConfState()) // forgets who has proposed what
+	m.RecoverAsNew(m.Published().Members(),
+		m.Published().ConfState()) // forgets who has proposed what
 	m.Rebase(1, 1)
 	m.Publish()
 	return m

@@ -23,7 +23,8 @@ type BufferedConn struct {
 	err         error
 }
 
-// newBufferedConn wraps a plaintext connection in a BufferedConn, if it supports non-blocking writes.
+// newBufferedConn wraps a plaintext connection in a BufferedConn, if it supports non-blocking
+// writes.
 func newBufferedConn(c net.Conn) net.Conn {
 	raw := rawConnOf(c)
 	if raw == nil || !canTryWrite {

@@ -13,8 +13,8 @@ func ClientKey(a net.Addr) string {
 	return ClientKeyOfHost(a.String())
 }
 
-// ClientKeyOfHost is ClientKey for an address without a port. For IPv6 it returns the /64 network, as one
-// client can use any address in it.
+// ClientKeyOfHost is ClientKey for an address without a port. For IPv6 it returns the /64 network,
+// as one client can use any address in it.
 func ClientKeyOfHost(host string) string {
 	if ip, err := netip.ParseAddr(host); err == nil && ip.Unmap().Is6() {
 		network, _ := ip.Prefix(64)

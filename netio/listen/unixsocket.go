@@ -14,8 +14,8 @@ import (
 // block it.
 const probeTimeout = time.Second
 
-// UnixSocket listens at path. A killed process leaves its socket file behind, so the file is replaced
-// if no process listens on it. A regular file or directory is left alone.
+// UnixSocket listens at path. A killed process leaves its socket file behind, so the file is
+// replaced if no process listens on it. A regular file or directory is left alone.
 //
 // Two processes that open the same path at once may both consider the file stale; the later one
 // wins.

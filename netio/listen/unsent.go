@@ -8,9 +8,9 @@ import (
 // maxUnsentBytes is the limit that LimitUnsent sets. It excludes bytes in flight.
 const maxUnsentBytes = 128 << 10
 
-// LimitUnsent limits the kernel's buffer of unsent data for c. By default the kernel accepts several
-// megabytes per connection before a write blocks. Data in flight is not limited, so throughput is
-// unaffected. LimitUnsent does nothing where this is unsupported.
+// LimitUnsent limits the kernel's buffer of unsent data for c. By default the kernel accepts
+// several megabytes per connection before a write blocks. Data in flight is not limited, so
+// throughput is unaffected. LimitUnsent does nothing where this is unsupported.
 func LimitUnsent(c net.Conn) {
 	for {
 		switch inner := c.(type) {
@@ -29,8 +29,8 @@ func LimitUnsent(c net.Conn) {
 	}
 }
 
-// RawSocket returns the socket under a plaintext connection, and the bytes already read from it. The
-// socket is nil if there is none.
+// RawSocket returns the socket under a plaintext connection, and the bytes already read from it.
+// The socket is nil if there is none.
 func RawSocket(c net.Conn) (prefix []byte, socket syscall.Conn) {
 	var replays []*replayConn
 	for {

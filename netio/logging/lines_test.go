@@ -101,7 +101,8 @@ var composed = map[string]string{
 
 	`handover.go: "transferring leadership because " + m.reason`: "fixed texts",
 	// These pass a message on.
-	"transport.go: msg": "fixed texts", "admitter.go: msg": "fixed texts", "env.go: msg": "fixed texts",
+	"transport.go: msg": "fixed texts", "admitter.go: msg": "fixed texts",
+	"env.go: msg":     "fixed texts",
 	"logging.go: msg": "fixed texts", "valuerepair.go: msg": "fixed texts",
 	"admission.go: message":  "fixed texts",
 	"membership.go: message": "fixed texts",

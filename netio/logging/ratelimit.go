@@ -19,8 +19,8 @@ const (
 	maxInterval = time.Minute
 )
 
-// RateLimiter is a rate limiter for log lines that remote parties can trigger at will. It is safe for
-// concurrent use.
+// RateLimiter is a rate limiter for log lines that remote parties can trigger at will. It is safe
+// for concurrent use.
 type RateLimiter struct {
 	interval time.Duration
 
@@ -36,8 +36,8 @@ type limitState struct {
 	suppressed  int
 }
 
-// NewRateLimiter returns a limiter that allows one line of each kind per interval. While a kind recurs,
-// its interval doubles, up to a minute.
+// NewRateLimiter returns a limiter that allows one line of each kind per interval. While a kind
+// recurs, its interval doubles, up to a minute.
 func NewRateLimiter(interval time.Duration) *RateLimiter {
 	return &RateLimiter{interval: interval, kinds: map[string]limitState{}}
 }
@@ -70,7 +70,9 @@ func Truncate(text string) string { return text[:min(len(text), clipBytes)] }
 
 // Allow reports whether a line of this kind may be logged, and how many were suppressed since the
 // last one.
-func (r *RateLimiter) Allow(kind string) (suppressed int, ok bool) { return r.allow(kind, time.Now()) }
+func (r *RateLimiter) Allow(kind string) (suppressed int, ok bool) {
+	return r.allow(kind, time.Now())
+}
 
 func (r *RateLimiter) allow(kind string, now time.Time) (suppressed int, ok bool) {
 	r.mu.Lock()

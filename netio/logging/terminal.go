@@ -13,12 +13,12 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// TerminalFormat is the human-readable format for terminals: time of day, level, message and fields. It
-// lowers the Raft library's info lines to debug.
+// TerminalFormat is the human-readable format for terminals: time of day, level, message and
+// fields. It lowers the Raft library's info lines to debug.
 const TerminalFormat = "person"
 
-// IsTerminalFormat reports whether a logger uses the terminal format. Callers may then merge several lines
-// meant for programs into one.
+// IsTerminalFormat reports whether a logger uses the terminal format. Callers may then merge
+// several lines meant for programs into one.
 func IsTerminalFormat(l *zap.Logger) bool {
 	_, ok := l.Core().(terminalCore)
 	return ok

@@ -45,7 +45,8 @@ func TestClocks_WarnsOnlyAboutAPeerThatDiffers(t *testing.T) {
 	timeless := serve(func() any { return struct{}{} })
 	for i, drift := range []time.Duration{7 * time.Minute, -time.Hour} {
 		skewed := serve(func() any { return map[string]any{"Now": time.Now().Add(drift)} })
-		s.instance().checkClock(transport.PeerStatus{ID: 0xab, URLs: []string{timeless, skewed, skewed}})
+		s.instance().checkClock(transport.PeerStatus{ID: 0xab,
+			URLs: []string{timeless, skewed, skewed}})
 		if len(warnings()) != i+1 {
 			t.Fatalf("drift %v: warnings %v", drift, warnings())
 		}

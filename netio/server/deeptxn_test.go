@@ -28,7 +28,8 @@ func TestServer_OutlivesTheDeepestTransaction(t *testing.T) {
 	}
 
 	// The admitter of an older build lets it into the log.
-	if _, err := s.instance().driver.Propose(bounded(t), &pb.InternalRaftRequest{Txn: txn}); err != nil {
+	if _, err := s.instance().driver.Propose(bounded(t),
+		&pb.InternalRaftRequest{Txn: txn}); err != nil {
 		t.Fatal(err)
 	}
 	stop(t, s)

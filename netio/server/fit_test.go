@@ -58,7 +58,8 @@ func takeSnapshot(t *testing.T, s *Server, client *clientv3.Client) {
 	}
 	await(t, "snapshot", func() bool {
 		all, err := snapshot.List(s.instance().dir.Snapshots())
-		return err == nil && len(all) > 0 && s.instance().driver.Status().SnapshotIndex == all[0].Index
+		return err == nil && len(all) > 0 &&
+			s.instance().driver.Status().SnapshotIndex == all[0].Index
 	})
 }
 

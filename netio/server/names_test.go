@@ -9,4 +9,6 @@ import (
 
 const identityName = boot.IdentityName
 
-func initialMembers(c *config.Member) (boot.Identity, error) { return BootFlags(c).InitialMembers() }
+func initialMembers(c *config.Member) (boot.Identity, error) {
+	return BootFlags(c).InitialMembers()
+}

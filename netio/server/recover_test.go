@@ -51,7 +51,8 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 		t.Errorf("the refused directory was changed: %s", after)
 	}
 
-	done, err := offlinedir.Recover(offlinedir.RecoverOptions{DataDir: c.DataDir, Others: []string{older}})
+	done, err := offlinedir.Recover(offlinedir.RecoverOptions{DataDir: c.DataDir,
+		Others: []string{older}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -158,7 +158,8 @@ func TestRepairFromPeers_CutOffBesideTheOldLog(t *testing.T) {
 		check(os.Rename(c.DataDir, aside))
 		_ = refusedToStart(t, c) // which makes the directory again
 		note := fmt.Sprintf("cluster %x\nreplaces %x\nvotes true\n", list.Header.ClusterId, old)
-		check(datadir.WriteNote(disk.System, filepath.Join(s.instance().dir.Notes(), "REPAIR"), note))
+		check(datadir.WriteNote(disk.System, filepath.Join(s.instance().dir.Notes(), "REPAIR"),
+			note))
 		if err := refusedToStart(t, c); !strings.Contains(err.Error(), "is not finished") {
 			t.Fatalf("without the flag: %v", err)
 		}
@@ -199,7 +200,8 @@ func TestRepairFromPeers_LeavesNewMembersAlone(t *testing.T) {
 	for i, s := range servers {
 		who, err := initialMembers(&s.config)
 		if err != nil || who.Self != s.instance().self {
-			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.instance().self, who.Self, err)
+			t.Errorf("member %d is %x, and was to be %x (error %v)", i, s.instance().self, who.Self,
+				err)
 		}
 	}
 }

@@ -352,7 +352,9 @@ func (s *instance) openAPIServer(identity boot.Identity, lines *logging.Lines) (
 }
 
 // quotaBytes returns the storage quota; negative means unlimited.
-func quotaBytes(c *config.Member) int64 { return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes) }
+func quotaBytes(c *config.Member) int64 {
+	return cmp.Or(c.QuotaBytes, call.DefaultLimits().QuotaBytes)
+}
 
 // alarmQuota returns core.Config.AlarmQuota.
 func alarmQuota(c *config.Member) int64 {

@@ -60,8 +60,8 @@ func (s *instance) awaitAuth() bool {
 	})
 }
 
-// admit implements call.Admitter.Admit. Until the member is ready, it allows only calls that report a
-// status. The admitter still authenticates those.
+// admit implements call.Admitter.Admit. Until the member is ready, it allows only calls that report
+// a status. The admitter still authenticates those.
 func (s *instance) admit(method string) error {
 	if s.serving.Load() {
 		return nil

@@ -186,7 +186,8 @@ func TestCredentials_AnonymousClientsAreServedUnlessACertificateIsAskedFor(t *te
 	if served, dialled := meet(t, s, anonymous()); served != nil || dialled != nil {
 		t.Errorf("%v, %v", served, dialled)
 	}
-	s, _ = open(t, config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: a.File})
+	s, _ = open(t,
+		config.TLS{CertFile: pair.CertFile, KeyFile: pair.KeyFile, TrustedCAFile: a.File})
 	if served, dialled := meet(t, s, anonymous()); served == nil || dialled == nil {
 		t.Error("a client without a certificate is served")
 	}

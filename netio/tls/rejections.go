@@ -25,7 +25,8 @@ func NewRejections(log port.Logger, endpoint string) *Rejections {
 	return &Rejections{log: log, message: "rejected connection on " + endpoint + " endpoint", limiter: logging.NewRateLimiter(rejectionLogInterval)}
 }
 
-// Record logs a failed handshake. Any remote party can cause one, so similar lines are rate-limited.
+// Record logs a failed handshake. Any remote party can cause one, so similar lines are
+// rate-limited.
 func (r *Rejections) Record(c *Conn, err error) {
 	kv := []any{"remote-addr", c.RemoteAddr(), "server-name", logging.Truncate(c.ConnectionState().ServerName)}
 	if errors.Is(err, io.EOF) {
@@ -44,8 +45,8 @@ func (r *Rejections) Record(c *Conn, err error) {
 	r.log.Log(port.Warn, r.message, kv...)
 }
 
-// RejectionFields returns log fields that identify the rejected certificate, if err is a verification
-// error.
+// RejectionFields returns log fields that identify the rejected certificate, if err is a
+// verification error.
 func RejectionFields(err error) []any {
 	var verifyErr *tls.CertificateVerificationError
 	if !errors.As(err, &verifyErr) || len(verifyErr.UnverifiedCertificates) == 0 {

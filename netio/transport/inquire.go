@@ -9,8 +9,8 @@ import (
 	"github.com/detcd/detcd/node/wire/links"
 )
 
-// FetchMemberList anonymously requests the member list from the member at a peer URL. It returns the
-// cluster id, and the result of that member's Config.MemberListRequest.
+// FetchMemberList anonymously requests the member list from the member at a peer URL. It returns
+// the cluster id, and the result of that member's Config.MemberListRequest.
 func FetchMemberList(ctx context.Context, url string, credentials *tls.Credentials) (cluster uint64, memberList []byte, err error) {
 	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {

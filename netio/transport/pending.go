@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/node/wire/links"
 )
 
-// pendingConns holds the inbound connections in one handshake stage. It wraps a links.PendingHandshakes, which
-// decides on evictions, for concurrent use.
+// pendingConns holds the inbound connections in one handshake stage. It wraps a
+// links.PendingHandshakes, which decides on evictions, for concurrent use.
 type pendingConns struct {
 	now     func() port.Instant
 	onEvict func(*pendingConn)

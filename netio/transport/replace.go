@@ -17,13 +17,15 @@ func ReplaceTimeoutFor(electionTimeout time.Duration) time.Duration {
 	return max(20*time.Second, 2*DialTimeoutFor(electionTimeout))
 }
 
-// ErrReplaceUnsupported is returned by RequestReplacement if the peer's build does not support replacement.
-var ErrReplaceUnsupported = errors.New("the peer does not support member replacement; upgrade it to a " +
-	"newer build of detcd")
+// ErrReplaceUnsupported is returned by RequestReplacement if the peer's build does not support
+// replacement.
+var ErrReplaceUnsupported = errors.New(
+	"the peer does not support member replacement; upgrade it to a " +
+		"newer build of detcd")
 
-// RequestReplacement requests that the member at a peer URL replace old, which has lost its data. The
-// caller is old's own process, before it rejoins the cluster. payload is passed to Config.Replace.
-// A nonempty response is the reason for a refusal. The only timeout is that of ctx.
+// RequestReplacement requests that the member at a peer URL replace old, which has lost its data.
+// The caller is old's own process, before it rejoins the cluster. payload is passed to
+// Config.Replace. A nonempty response is the reason for a refusal. The only timeout is that of ctx.
 func RequestReplacement(ctx context.Context, url string, credentials *tls.Credentials, cluster uint64, old port.MemberID, payload []byte) (response []byte, err error) {
 	conn, err := dialURL(ctx, url, credentials)
 	if err != nil {

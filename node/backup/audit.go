@@ -52,10 +52,12 @@ func (a *audit) list(b port.Bucket) (err error) {
 		})
 	all := func(archive.Object) bool { return true }
 	if err == nil {
-		a.found.FullBackups, err = archive.ListObjects(b, a.history, archive.FullBackup, a.fullBackup.Index, all)
+		a.found.FullBackups, err = archive.ListObjects(b, a.history, archive.FullBackup,
+			a.fullBackup.Index, all)
 	}
 	if err == nil && a.survey {
-		a.found.EtcdSnapshots, err = archive.ListObjects(b, a.history, archive.Etcd, a.etcd.Index, all)
+		a.found.EtcdSnapshots, err = archive.ListObjects(b, a.history, archive.Etcd, a.etcd.Index,
+			all)
 	}
 	if err == nil && a.survey && a.fullBackup.Index == 0 {
 		a.unrecorded, err = archive.Summarize(b, a.history)
@@ -222,7 +224,8 @@ func (s *Uploader) handleComparison(r *run, a *audit, differs error) {
 	if differs != nil {
 		markDiffers.Hit()
 		// The backoff bounds the cost of a bucket that changes every object.
-		r.fullBackupAt = now.Add(r.backoff(TaskIntact, limits.UploadInterval, limits.SurveyInterval) -
+		r.fullBackupAt = now.Add(r.backoff(TaskIntact, limits.UploadInterval,
+			limits.SurveyInterval) -
 			limits.UploadInterval)
 		r.report(s.env, TaskIntact, fmt.Errorf("%w was deleted from the bucket or has changed its "+
 			"size, and earlier restore points may be lost: check its lifecycle rules", differs))

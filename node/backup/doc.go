@@ -1,5 +1,6 @@
 // Package backup implements continuous backup: the leader uploads committed entries and periodic
-// full backups to a bucket, and prunes old ones. node/backup/archive/DESIGN.md describes the design.
+// full backups to a bucket, and prunes old ones. node/backup/archive/DESIGN.md describes the
+// design.
 //
 // The leader records its uploads in the Raft log with notes, and the next leader resumes from them.
 // Followers use the notes to retain the entries that are not uploaded, and to report their age. An

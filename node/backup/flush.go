@@ -76,7 +76,8 @@ func (s *Uploader) Flush(done func()) {
 		s.endFlush()
 	case machine.BackupProgress().History == "":
 		s.failFlush("backups have not started yet")
-	case !machine.BackupProgress().Behind(), s.leaderships[i].uploaded >= machine.BackupProgress().Written:
+	case !machine.BackupProgress().Behind(),
+		s.leaderships[i].uploaded >= machine.BackupProgress().Written:
 		s.endFlush()
 	default:
 		s.flush.leadership = s.leaderships[i]

@@ -40,14 +40,16 @@ func (u *fullBackupUploader) due(r *run, point archive.Point, written uint64,
 		return o.Index == 0 || o.Index < written && age >= interval
 	}
 	logBytes := r.sent.logBytes - r.fullBackup.at.logBytes
-	grown := r.fullBackup.Index < written && logBytes >= max(r.fullBackup.Stored, limits.FullBackupAfterBytes)
+	grown := r.fullBackup.Index < written &&
+		logBytes >= max(r.fullBackup.Stored, limits.FullBackupAfterBytes)
 	now := u.env.Now()
 	switch {
 	case u.busy:
 	case r.needsFullBackup() || linked && u.obsolete(r):
 		return archive.FullBackup, now >= r.fullBackupAt
 	case r.fullBackupUnknown(), !r.probed && now < r.routineAt:
-	case now >= r.fullBackupAt && (grown || r.intruded || outdated(r.fullBackup, limits.FullBackupInterval)):
+	case now >= r.fullBackupAt &&
+		(grown || r.intruded || outdated(r.fullBackup, limits.FullBackupInterval)):
 		return archive.FullBackup, true
 	case now >= r.etcdAt && etcdInterval > 0 && outdated(r.etcd, etcdInterval):
 		return archive.Etcd, true

@@ -125,7 +125,8 @@ func (r *run) note() logentry.BackupNote {
 // needsFullBackup reports whether new writes count as backed up only after another full backup.
 func (r *run) needsFullBackup() bool { return r.tip.Index == 0 || r.tip != r.sent }
 
-// fullBackupUnknown reports that only a listing shows the newest full backup, as in bucket format 1.
+// fullBackupUnknown reports that only a listing shows the newest full backup, as in bucket format
+// 1.
 func (r *run) fullBackupUnknown() bool { return r.tip.Index > 0 && r.fullBackup.Index == 0 }
 
 // recordAttempt must be called before each upload. The record covers more than the segments that a

@@ -12,8 +12,8 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// InitialMembers derives the initial members and their ids from the flags. It checks that this member is
-// among them, with its advertised URLs. Its errors use etcd's words.
+// InitialMembers derives the initial members and their ids from the flags. It checks that this
+// member is among them, with its advertised URLs. Its errors use etcd's words.
 func (f *Flags) InitialMembers() (ident Identity, err error) {
 	byName, names, err := f.parseInitialCluster()
 	if err != nil {

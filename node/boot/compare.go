@@ -88,9 +88,9 @@ func formatMembers(members []*pb.Member) string {
 	return strings.Join(entries, " ")
 }
 
-// DiagnoseBootstrap diagnoses a bootstrap that cannot succeed, by querying the other initial members. It
-// returns the reason and advice, or "" if no response shows a problem. empty means that this member
-// has no data.
+// DiagnoseBootstrap diagnoses a bootstrap that cannot succeed, by querying the other initial
+// members. It returns the reason and advice, or "" if no response shows a problem. empty means that
+// this member has no data.
 func (f *Flags) DiagnoseBootstrap(others Others, ident Identity, empty bool) string {
 	self := slices.IndexFunc(ident.InitialMembers, func(p core.Peer) bool { return p.ID == ident.Self })
 	isLostSelf := func(m *pb.Member) bool {

@@ -93,7 +93,9 @@ type one struct {
 	members []*pb.Member
 }
 
-func (o one) FetchMemberList(string) (uint64, []*pb.Member, error) { return o.cluster, o.members, nil }
+func (o one) FetchMemberList(string) (uint64, []*pb.Member, error) {
+	return o.cluster, o.members, nil
+}
 
 // A founding member whose disk is empty waits for others that are there no more, or belong to another
 // cluster. If they know it, its data is lost, and it is told the way back.
@@ -112,7 +114,8 @@ func TestMisled_WhoHasLostItsDataIsTold(t *testing.T) {
 		empty   bool
 		repairs bool
 	}{{who.Cluster, started, true, true}, {who.Cluster + 1, started, true, true}, {who.Cluster, started, false, false}, {who.Cluster + 1, started, false, false}, {who.Cluster, added, true, false}} {
-		got := f.DiagnoseBootstrap(one{cluster: c.cluster, members: []*pb.Member{c.member}}, who, c.empty)
+		got := f.DiagnoseBootstrap(one{cluster: c.cluster, members: []*pb.Member{c.member}}, who,
+			c.empty)
 		if strings.Contains(got, repair) != c.repairs || (got == "") != (c.cluster == who.Cluster && !c.repairs) {
 			t.Errorf("%+v: it is told %q", c, got)
 		}

@@ -54,7 +54,8 @@ func (s *Start) forceNewCluster(c *core.Config, ports node.Ports) error {
 		s.Logger.Log(port.Warn, "forced a new cluster with this member as its only member. Its "+
 			"data was not compared with the other members', and writes that only they have are "+
 			"lost. Remove --force-new-cluster, then add new members",
-			"not-compared-with", offline.FormatMembers(offline.MembersExcept(result.Members, uint64(c.ID))),
+			"not-compared-with",
+			offline.FormatMembers(offline.MembersExcept(result.Members, uint64(c.ID))),
 			"cluster-id", fmt.Sprintf("%x", c.ClusterID), "local-member-id", c.ID, "removed-member-ids", otherMemberIDs(result.Members, c.ID),
 			"last-entry", result.Index, "known-to-be-committed", result.Committed, "revision", result.Revision)
 	} else {

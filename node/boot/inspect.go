@@ -11,8 +11,9 @@ import (
 	"github.com/detcd/detcd/node/storage/wal"
 )
 
-// StaleError returns the error in the file STALE if it refuses a start with this data, or nil. It is
-// enforceVerdict for tools, which do not know the flags. owner is zero if the data names no member.
+// StaleError returns the error in the file STALE if it refuses a start with this data, or nil. It
+// is enforceVerdict for tools, which do not know the flags. owner is zero if the data names no
+// member.
 func StaleError(m FileSystem, dataDir string, log port.Disk, owner wal.Identity) error {
 	v, err := readVerdictAt(m, filepath.Join(dataDir, datadir.MemberName, datadir.StaleName))
 	if errors.Is(err, fs.ErrNotExist) {

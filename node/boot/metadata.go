@@ -34,9 +34,9 @@ func (s *Start) ReadNote(name string) (string, error) {
 	return text, err
 }
 
-// A member exits if its state differs from its peers' (integrity.ErrDiffers). Its files still have valid
-// checksums, so the file CORRUPT records the failure. While it exists, the member does not start,
-// unless it is replaced (--repair-from-peers). The operator can remove it to override this.
+// A member exits if its state differs from its peers' (integrity.ErrDiffers). Its files still have
+// valid checksums, so the file CORRUPT records the failure. While it exists, the member does not
+// start, unless it is replaced (--repair-from-peers). The operator can remove it to override this.
 // detcdutl also reads it.
 const corruptText = "member %x\n"
 
@@ -45,7 +45,8 @@ func (s *Start) WriteCorruptMarker(self port.MemberID, cause error) error {
 	return s.WriteNote(offline.CorruptName, fmt.Sprintf(corruptText, uint64(self))+cause.Error()+"\n")
 }
 
-// CheckCorruptMarker returns integrity.ErrDiffers if the member has previously exited with that error.
+// CheckCorruptMarker returns integrity.ErrDiffers if the member has previously exited with that
+// error.
 func (s *Start) CheckCorruptMarker(self port.MemberID) error {
 	if err := checkCorruptFile(s.FileSystem, s.Dir.Notes(), self); err != nil {
 		return err

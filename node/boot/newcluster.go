@@ -50,8 +50,8 @@ func Recover(m FileSystem, dir *datadir.Dir, opts Recovery) (result offline.Reco
 	return result, err
 }
 
-// RecoverToPoint performs a point-in-time recovery into a new directory. The member that retained the
-// past state is the new cluster's only voter.
+// RecoverToPoint performs a point-in-time recovery into a new directory. The member that retained
+// the past state is the new cluster's only voter.
 func RecoverToPoint(m FileSystem, dir *datadir.Dir, past *offline.RestorePoint, opts offline.NewClusterOptions) (result offline.Recovered, err error) {
 	if err := dir.Upgrade(); err != nil {
 		return result, err

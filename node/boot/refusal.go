@@ -68,8 +68,8 @@ func (f *Flags) repairCommandHint() string {
 	return " (`" + f.RepairCommand + "`)"
 }
 
-// WithAdvice adds recovery advice to the error of a refused start. Package node cannot, as it does not
-// know the paths of its files.
+// WithAdvice adds recovery advice to the error of a refused start. Package node cannot, as it does
+// not know the paths of its files.
 func (s *Start) WithAdvice(err error) error {
 	dirs := fmt.Sprintf("WAL in %s, snapshots in %s; nothing was changed", s.Dir.LogPath(), s.Dir.SnapshotPath())
 	switch {

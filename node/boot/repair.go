@@ -32,7 +32,8 @@ import (
 
 // Repairable reports whether --repair-from-peers can fix the error of a failed start.
 func Repairable(m FileSystem, err error) bool {
-	return isDamage(m, err) || errors.Is(err, raftlog.ErrLogMissing) || errors.Is(err, integrity.ErrDiffers)
+	return isDamage(m, err) || errors.Is(err, raftlog.ErrLogMissing) ||
+		errors.Is(err, integrity.ErrDiffers)
 }
 
 // walHasData reports whether a WAL has an entry, snapshot or hard state. A WAL with only
@@ -257,7 +258,8 @@ func (s *Start) inspectDisk(self port.MemberID, cluster uint64, damage error) re
 	} else {
 		st.readErr = err
 	}
-	if id, _, _, err := wal.ReadIdentity(log); st.ownID == 0 && st.Disk != identity.Empty && err == nil {
+	if id, _, _, err := wal.ReadIdentity(log); st.ownID == 0 && st.Disk != identity.Empty &&
+		err == nil {
 		st.ownID = port.MemberID(id.Member)
 		st.cluster = id.Cluster
 	}

@@ -108,7 +108,8 @@ func TestRepair_DoesNotGoByAMemberThatLags(t *testing.T) {
 				t.Errorf("%s: errors %v and %v, and the cluster has %v", name, err, again,
 					c.peers.now)
 			}
-		} else if err = errors.Join(err, s.CheckCorruptMarker(newID)); err != nil || who.Self != newID ||
+		} else if err = errors.Join(err, s.CheckCorruptMarker(newID)); err != nil ||
+			who.Self != newID ||
 			!slices.Equal(c.peers.now.PeerURLs, s.AdvertisePeerURLs) {
 			t.Errorf("%s: it is %+v, and the cluster has %v: %v", name, who, c.peers.now, err)
 		}
@@ -141,7 +142,9 @@ func TestRepair_TheNewMemberDoesNotAskAgain(t *testing.T) {
 // recorded is a cluster of format 13 that has removed every member but the one that it lists.
 type recorded struct{ twoPeers }
 
-func (p *recorded) RequestReplacement(_ string, _ uint64, _ port.MemberID, _ ReplacementRequest) (string, error) {
+func (p *recorded) RequestReplacement(
+	_ string, _ uint64, _ port.MemberID, _ ReplacementRequest,
+) (string, error) {
 	return call.ErrRemovedBefore.Error(), nil
 }
 
@@ -240,7 +243,9 @@ func (*addedByHand) FetchMemberList(string) (uint64, []*pb.Member, error) {
 	}, nil
 }
 
-func (*addedByHand) RequestReplacement(string, uint64, port.MemberID, ReplacementRequest) (string, error) {
+func (*addedByHand) RequestReplacement(
+	string, uint64, port.MemberID, ReplacementRequest,
+) (string, error) {
 	return call.ErrRemovedBefore.Error(), nil
 }
 

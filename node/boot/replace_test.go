@@ -16,7 +16,8 @@ func TestWish_RoundTrip(t *testing.T) {
 		if got := string(wish.Encode()); got != text {
 			t.Errorf("%+v is encoded as %q", wish, got)
 		}
-		if got, err := DecodeReplacementRequest([]byte(text)); err != nil || !reflect.DeepEqual(got, wish) {
+		if got, err := DecodeReplacementRequest([]byte(text)); err != nil ||
+			!reflect.DeepEqual(got, wish) {
 			t.Errorf("%q is decoded as %+v, %v", text, got, err)
 		}
 	}

@@ -118,7 +118,9 @@ func (s *Start) writeVerdict(v verdict) error {
 	return datadir.WriteNote(s.FileSystem, s.verdictPath(), text)
 }
 
-func (s *Start) readVerdict() (*verdict, error) { return readVerdictAt(s.FileSystem, s.verdictPath()) }
+func (s *Start) readVerdict() (*verdict, error) {
+	return readVerdictAt(s.FileSystem, s.verdictPath())
+}
 
 func readVerdictAt(m FileSystem, path string) (*verdict, error) {
 	text, err := datadir.ReadNote(m, path)

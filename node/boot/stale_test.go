@@ -40,7 +40,8 @@ func TestVerdict_RefusesUntilTheDataIsReplaced(t *testing.T) {
 		then    func(*Start) error
 		want    error
 	}{
-		"wiped":                    {membership.ErrBootstrapped, nothing, membership.ErrBootstrapped},
+		"wiped": {membership.ErrBootstrapped, nothing,
+			membership.ErrBootstrapped},
 		"wiped, once replaced":     {membership.ErrRemoved, nothing, membership.ErrBootstrapped},
 		"wiped, forced":            {membership.ErrBootstrapped, force, membership.ErrBootstrapped},
 		"wiped, data copied back":  {membership.ErrBootstrapped, fillWAL, nil},

@@ -67,7 +67,8 @@ type Others interface {
 	FetchMemberList(url string) (cluster uint64, members []*pb.Member, err error)
 	// RequestReplacement requests a new member in place of old. resp is empty on success, and
 	// otherwise the reason for the refusal.
-	RequestReplacement(url string, cluster uint64, old port.MemberID, w ReplacementRequest) (resp string, err error)
+	RequestReplacement(url string, cluster uint64, old port.MemberID,
+		w ReplacementRequest) (resp string, err error)
 	// Wait sleeps between two rounds of requests. An error fails the start.
 	Wait(time.Duration) error
 	// Now returns the monotonic time.
@@ -111,7 +112,8 @@ type Start struct {
 type Identity struct {
 	Self    port.MemberID
 	Cluster uint64
-	// InitialMembers lists the initial members of a new cluster, and Joins the peers in a running one.
+	// InitialMembers lists the initial members of a new cluster, and Joins the peers in a running
+	// one.
 	InitialMembers, Joins []core.Peer
 	// Used is set if a peer lists this member as started. Either its data is lost, or the peer lags
 	// and still lists a former member at the same address.

@@ -103,9 +103,13 @@ type lists struct {
 	asked []port.MemberID // to be replaced
 }
 
-func (l *lists) FetchMemberList(url string) (uint64, []*pb.Member, error) { return 7, l.at[url], nil }
+func (l *lists) FetchMemberList(url string) (uint64, []*pb.Member, error) {
+	return 7, l.at[url], nil
+}
 
-func (l *lists) RequestReplacement(_ string, _ uint64, old port.MemberID, _ ReplacementRequest) (string, error) {
+func (l *lists) RequestReplacement(
+	_ string, _ uint64, old port.MemberID, _ ReplacementRequest,
+) (string, error) {
 	l.asked = append(l.asked, old)
 	return "", errors.New("no response")
 }

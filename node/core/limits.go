@@ -139,8 +139,8 @@ type Limits struct {
 	ValueMemory int
 	// ValueFileBytes is the size to which a value file grows (default 64 MiB).
 	ValueFileBytes int
-	// ValueBacklogBytes is how far values may exceed ValueMemory while they are being written (default
-	// 40 MiB). Beyond that, a follower applies backpressure and accepts no entries.
+	// ValueBacklogBytes is how far values may exceed ValueMemory while they are being written
+	// (default 40 MiB). Beyond that, a follower applies backpressure and accepts no entries.
 	ValueBacklogBytes int
 	// StoreBytes is the memory budget for keys, small values and their history (default:
 	// unlimited). While it is exceeded, values of at least SmallFrom bytes also move to files.
@@ -185,11 +185,11 @@ type Limits struct {
 	// snapshot (default 10,000).
 	FollowBacklog int
 
-	// FullBackupInterval is the age at which a full backup, and the file for etcdutl, is followed by a
-	// new one if anything was written (default 24 h).
+	// FullBackupInterval is the age at which a full backup, and the file for etcdutl, is followed
+	// by a new one if anything was written (default 24 h).
 	FullBackupInterval time.Duration
-	// FullBackupAfterBytes is the minimum log size that triggers a full backup earlier (default 1 MiB).
-	// The log since the last full backup must also be as large as that backup.
+	// FullBackupAfterBytes is the minimum log size that triggers a full backup earlier (default 1
+	// MiB). The log since the last full backup must also be as large as that backup.
 	FullBackupAfterBytes int64
 }
 

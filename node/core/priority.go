@@ -11,8 +11,8 @@ type Priority struct {
 	Address string
 	// Urgent gives priority to a request that repairs the cluster or queries its health.
 	Urgent bool
-	// FollowUp marks a request that completes an earlier one, such as the removal of a waiter from a
-	// lock's queue, or the read for a watch's progress. It is exempt from the limit on pending
+	// FollowUp marks a request that completes an earlier one, such as the removal of a waiter from
+	// a lock's queue, or the read for a watch's progress. It is exempt from the limit on pending
 	// requests, since each admitted call makes at most one.
 	FollowUp bool
 	// Local marks a linearizable read that does not concern keys. A shadow serves it without

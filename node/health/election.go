@@ -68,5 +68,6 @@ func (t *ElectionTimer) BeginTerm(term uint64) {
 
 // Runs reports whether Raft gets this tick. It must be called once per tick.
 func (t *ElectionTimer) Runs() bool {
-	return t.electionBackoff.counts(t.env.Leader() != 0, t.env.Now() < t.resumeAt || t.hooks.WALWait() > 0)
+	return t.electionBackoff.counts(t.env.Leader() != 0, t.env.Now() < t.resumeAt ||
+		t.hooks.WALWait() > 0)
 }

@@ -128,7 +128,8 @@ const byteTime = 4 * time.Microsecond
 
 // inNewTerm returns the state with which a term begins.
 func (t leadershipPolicy) inNewTerm(now port.Instant) leadershipPolicy {
-	return leadershipPolicy{transfers: t.transfers, stepDowns: t.stepDowns, commit: t.commit, progressAt: now}
+	return leadershipPolicy{transfers: t.transfers, stepDowns: t.stepDowns, commit: t.commit,
+		progressAt: now}
 }
 
 var markNoneBetter = mark.Rare("a stalled or full leader finds no better member")

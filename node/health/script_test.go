@@ -28,7 +28,8 @@ func TestScripts(t *testing.T) {
 		s := &script{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if !d.HasArg("then") {
-				*s = script{now: epoch, leadershipPolicy: leadershipPolicy{}.inNewTerm(epoch), grown: durations{}}
+				*s = script{now: epoch, leadershipPolicy: leadershipPolicy{}.inNewTerm(epoch),
+					grown: durations{}}
 				s.verdictState.samples = [2]sample{{at: epoch.Add(-time.Second)}, {at: epoch}}
 			}
 			s.t, s.d = t, d
@@ -122,7 +123,8 @@ func (s *script) member() string {
 		text    string
 	}{
 		{s.verdictState.Redirects(0), "redirects clientv3"},
-		{!s.verdictState.Redirects(0) && s.verdictState.Redirects(2*time.Second), "redirects 2 s calls"},
+		{!s.verdictState.Redirects(0) &&
+			s.verdictState.Redirects(2*time.Second), "redirects 2 s calls"},
 		{s.verdictState.Stuck, "fails all clients"},
 		{s.verdictState.SlowLink, "keeps renewals"},
 	} {

@@ -65,8 +65,8 @@ func (v *measurements) hearsLeader() bool { return v.hasLeader && v.summaryAge <
 // verdictState is a verdict, and what the next one needs of the past.
 type verdictState struct {
 	Verdict
-	// expectedTimeoutFor is for how long calls were expected to time out beside a better quorum. It counts
-	// ticks, so that a member that resumes after a pause gets time to catch up.
+	// expectedTimeoutFor is for how long calls were expected to time out beside a better quorum. It
+	// counts ticks, so that a member that resumes after a pause gets time to catch up.
 	expectedTimeoutFor time.Duration
 	// samples are earlier lags, at least an election timeout apart, the older one first.
 	samples [2]sample

@@ -32,8 +32,8 @@ func (v Verdict) String() string {
 	return names[v]
 }
 
-// DecideAdmission decides on a disk's admission. member is the zero value if the state has no such member.
-// started reports that the state has a request of that member.
+// DecideAdmission decides on a disk's admission. member is the zero value if the state has no such
+// member. started reports that the state has a request of that member.
 func DecideAdmission(member logentry.MemberInfo, started bool, disk DiskID) Verdict {
 	switch {
 	case member.ID == 0:

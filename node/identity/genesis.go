@@ -136,8 +136,8 @@ func SingleMemberGenesis(member port.MemberID, disk DiskID, base Base) Genesis {
 	return Genesis{Epoch: epochAlone, Base: base, Founders: []Founder{{member, disk}}}
 }
 
-// ForcedGenesis returns the genesis of a history in which one member continues the log of another history,
-// whose origin is given.
+// ForcedGenesis returns the genesis of a history in which one member continues the log of another
+// history, whose origin is given.
 func ForcedGenesis(member port.MemberID, disk DiskID, origin Origin) Genesis {
 	return Genesis{Epoch: epochForced + uint64(origin), Founders: []Founder{{member, disk}}}
 }

@@ -93,7 +93,8 @@ func Read(walDisk, snapshotDisk port.Disk) (Lineage, error) {
 	switch {
 	case errA == nil && errB == nil:
 		if a.Disk != b.Disk && a.Final && b.Final {
-			return Lineage{}, corrupt("the WAL and the snapshots are from different data directories")
+			return Lineage{},
+				corrupt("the WAL and the snapshots are from different data directories")
 		}
 		return Lineage{Record: a, Exists: true, Degraded: !bytes.Equal(a.encode(), b.encode())}, nil
 	case errA == nil:

@@ -82,7 +82,9 @@ func DecideRepair(f RepairFacts) RepairAction {
 
 // MayReplace reports whether a cluster may replace a member whose disk is described by r. Only the
 // same history is sure to have all writes that the disk has acknowledged.
-func MayReplace(cluster HistoryID, r DiskContents) bool { return !r.HasData || r.History == cluster }
+func MayReplace(cluster HistoryID, r DiskContents) bool {
+	return !r.HasData || r.History == cluster
+}
 
 // DiskContents describes the disk of a member that requests its replacement.
 type DiskContents struct {

@@ -16,8 +16,8 @@ const MaxCompactionHashes = 10
 // these hashes. A hash visits all keys, however little was compacted.
 const MaxHashedKeys = 100_000
 
-// CompactionHash is etcd's hash (statemachine.View.HashKV) of the store at a revision, taken just before
-// the history was compacted to that revision.
+// CompactionHash is etcd's hash (statemachine.View.HashKV) of the store at a revision, taken just
+// before the history was compacted to that revision.
 type CompactionHash struct {
 	Revision int64
 	// Compacted is the revision of the previous compaction, or -1 if there was none.

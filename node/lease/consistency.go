@@ -33,8 +33,8 @@ func (l *Leader) CheckConsistency() error {
 	return l.lessor.CheckConsistency()
 }
 
-// CheckConsistency checks that each lease is queued for expiry, no later than it is due. It is meant for
-// the simulator.
+// CheckConsistency checks that each lease is queued for expiry, no later than it is due. It is
+// meant for the simulator.
 func (l *Lessor) CheckConsistency() error {
 	if len(l.expiries.items) != len(l.leases) {
 		return fmt.Errorf("%d of %d leases are queued for expiry",

@@ -131,8 +131,8 @@ func (l *Lessor) Expiring(id int64) bool {
 	return e != nil && e.expiring
 }
 
-// CheckpointedTTL returns the lowest checkpointed TTL of a lease, in seconds, including checkpoints that may
-// still commit. It returns 0 if there is no checkpoint or no such lease.
+// CheckpointedTTL returns the lowest checkpointed TTL of a lease, in seconds, including checkpoints
+// that may still commit. It returns 0 if there is no checkpoint or no such lease.
 func (l *Lessor) CheckpointedTTL(id int64) int64 {
 	if e := l.leases[id]; e != nil {
 		return e.checkpointed

@@ -224,7 +224,8 @@ func TestLessor_TellsWhenLeasesEnd(t *testing.T) {
 	l.Renew(start+10*second, 1)
 	ends := l.Deadlines()
 	slices.SortFunc(ends, func(a, b Deadline) int { return cmp.Compare(a.ID, b.ID) })
-	if want := []Deadline{{1, start + 110*second}, {2, start + 52*second}}; !slices.Equal(ends, want) {
+	if want := []Deadline{{1, start + 110*second}, {2, start + 52*second}}; !slices.Equal(ends,
+		want) {
 		t.Errorf("%v, want %v", ends, want)
 	}
 }
@@ -239,7 +240,8 @@ func TestLessor_NothingIsLeftOfADroppedLease(t *testing.T) {
 	if again := l.BeginReset(1); again != 0 {
 		t.Errorf("a checkpoint of a lease that is gone: %d", again)
 	}
-	if granted, remaining, found := l.TimeToLive(start, 2); granted != 0 || remaining != 0 || found {
+	if granted, remaining, found := l.TimeToLive(start, 2); granted != 0 || remaining != 0 ||
+		found {
 		t.Errorf("granted %d, remaining %d, found %v", granted, remaining, found)
 	}
 	if got := l.Checkpoints(start+400*second, 10); got != nil || l.Len() != 0 {

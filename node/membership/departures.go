@@ -222,7 +222,8 @@ func (d *Departures) maybeProposeDepartureDone(dep *departure) {
 	leads := d.env.IsLeaderIn(d.env.Term())
 	forgotten := dep.forgettable && d.env.Leader() != 0 &&
 		dep.ticks > forgottenTimeouts*d.env.Config().ElectionTicks
-	if !d.departureDonePending(dep) || dep.proposedTerm == d.env.Term() || !d.env.AppliedOwnTerm() ||
+	if !d.departureDonePending(dep) || dep.proposedTerm == d.env.Term() ||
+		!d.env.AppliedOwnTerm() ||
 		!leads && !forgotten {
 		return
 	}

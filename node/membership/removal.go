@@ -15,8 +15,8 @@ var ErrRemoved = errors.New("node: this member has been removed from the cluster
 
 // Removal stops this member after it is removed. The member learns of its removal in two ways.
 //
-// If a peer dismisses it (node.Member.ReportedRemoved), it exits at once. Peers do so once its vote is
-// not needed; see Departures. They know of the removal from the replicated state, so this works
+// If a peer dismisses it (node.Member.ReportedRemoved), it exits at once. Peers do so once its vote
+// is not needed; see Departures. They know of the removal from the replicated state, so this works
 // even if the member was down or partitioned at the time, and all peers have restarted since.
 //
 // If it applies the removal itself, it keeps running. Its peers may not know that the removal is

@@ -199,7 +199,8 @@ func (s *forkFinder) differ(a, b archive.Object) (bool, error) {
 	if !isAboutObject(errA) {
 		return false, errA
 	}
-	if errors.Is(errA, port.ErrObjectCorrupt) || errors.Is(errA, port.ErrNoKey) && a.UnixMs <= b.UnixMs {
+	if errors.Is(errA, port.ErrObjectCorrupt) ||
+		errors.Is(errA, port.ErrNoKey) && a.UnixMs <= b.UnixMs {
 		return false, nil
 	}
 	digestB, errB := s.digest(b, from, to)

@@ -346,7 +346,9 @@ func (r *backupReplay) apply(e *raftpb.Entry, object archive.Object, target Reco
 
 // Begin restores the state at a target as a new cluster's initial state. It also returns the point
 // reached in the old cluster.
-func (s *BucketReader) Begin(target RecoveryTarget, b RestoreHooks) (*statemachine.Machine, archive.Point, error) {
+func (s *BucketReader) Begin(
+	target RecoveryTarget, b RestoreHooks,
+) (*statemachine.Machine, archive.Point, error) {
 	machine, point, err := s.StateAt(target, b.External)
 	if err == nil && b.check != nil {
 		err = b.check(machine)

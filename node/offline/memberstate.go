@@ -59,7 +59,8 @@ func Read(config core.Config, ports node.Ports, committedOnly bool) (*ReplayedSt
 	if err != nil {
 		return nil, err
 	}
-	return &ReplayedState{DataSummary: r.summary(), state: r.replay, State: r.machine.Publish()}, nil
+	return &ReplayedState{DataSummary: r.summary(), state: r.replay, State: r.machine.Publish()},
+		nil
 }
 
 // Close closes the state's value files.
@@ -68,8 +69,8 @@ func (h *ReplayedState) Close() { h.state.close() }
 // Loss reads all values, and returns the damaged ones. An error means that the result is unknown.
 func (h *ReplayedState) Loss() (statemachine.Loss, error) { return h.state.findLostValues() }
 
-// CheckComplete checks that no value is lost, and otherwise returns a LostError. With drop, it instead
-// removes the lost values from State, and lists them in Dropped.
+// CheckComplete checks that no value is lost, and otherwise returns a LostError. With drop, it
+// instead removes the lost values from State, and lists them in Dropped.
 func (h *ReplayedState) CheckComplete(drop bool) (err error) {
 	h.Dropped, err = h.state.checkOrDropLost(drop)
 	h.State = h.state.machine.Publish()
@@ -87,8 +88,8 @@ func hasSingleVoter(members []logentry.MemberInfo) bool {
 	return voters == 1
 }
 
-// ToSingleMember converts the state to that of a single-member cluster at index 1, whose entry adds the
-// member. State must not be used afterwards.
+// ToSingleMember converts the state to that of a single-member cluster at index 1, whose entry adds
+// the member. State must not be used afterwards.
 func (h *ReplayedState) ToSingleMember(self uint64) (*statemachine.View, error) {
 	members, confState, err := h.newMembership(self, NewClusterOptions{})
 	if err != nil {

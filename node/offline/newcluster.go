@@ -22,8 +22,8 @@ import (
 // This file creates clusters from an existing state, such as a backup. Each member is restored
 // independently from the same state.
 
-// SetInitialState makes state the initial state of a cluster with the given members. It clears the old
-// membership and the cluster version, which the new leader decides again.
+// SetInitialState makes state the initial state of a cluster with the given members. It clears the
+// old membership and the cluster version, which the new leader decides again.
 func SetInitialState(state *statemachine.Imported, members []core.Peer) {
 	state.Index = uint64(len(members)) + 1
 	state.Term = core.RestoredEntryTerm
@@ -40,9 +40,9 @@ func SetInitialState(state *statemachine.Imported, members []core.Peer) {
 	state.ConfState = core.EncodeConfState(voters)
 }
 
-// WriteInitialData writes a member's initial state to the empty disks of to. build creates the state,
-// and streams its large values to the member's value files. The machine cannot read those values
-// after WriteBeginning returns.
+// WriteInitialData writes a member's initial state to the empty disks of to. build creates the
+// state, and streams its large values to the member's value files. The machine cannot read those
+// values after WriteBeginning returns.
 func WriteInitialData(config core.Config, to node.Ports, build func(store.External) (*statemachine.Machine, error)) (err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return err

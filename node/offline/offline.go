@@ -40,8 +40,8 @@ type Data struct {
 	// Damaged reports whether an error means corrupt data (wal.ErrCorrupt) or unreadable data. Only
 	// the disk's implementation can recognize the latter.
 	Damaged func(error) bool
-	// Corrupt returns integrity.ErrDiffers if the member's state was found to diverge from its peers',
-	// which no checksum detects. It may be nil.
+	// Corrupt returns integrity.ErrDiffers if the member's state was found to diverge from its
+	// peers', which no checksum detects. It may be nil.
 	Corrupt func(port.MemberID) error
 	Logger  port.Logger
 	Resources
@@ -137,7 +137,8 @@ func (d *Data) Read(committedOnly bool, others Others) (*ReadResult, error) {
 	if err != nil {
 		return nil, d.withSalvageAdvice(fmt.Errorf("read the WAL in %s: %w", d.LogAt, err))
 	}
-	held := &ReadResult{Identity: summary.Identity, Corrupt: d.checkNotCorrupt(summary.Identity), data: d}
+	held := &ReadResult{Identity: summary.Identity, Corrupt: d.checkNotCorrupt(summary.Identity),
+		data: d}
 	held.Compared, err = others.compare(d, summary.Identity, summary.End())
 	if err != nil {
 		return nil, err

@@ -48,7 +48,9 @@ var errTargetReached = errors.New("recovery target reached")
 // StateAt rebuilds the state at an earlier point in time, without modifying the disks. If the
 // member is running, StateAt may fail because files are removed, and succeed on a retry. It uses
 // the disks and Scratch of ports, and KnownFormat and Limits of config.
-func StateAt(config core.Config, ports node.Ports, target RecoveryTarget) (*statemachine.Machine, error) {
+func StateAt(
+	config core.Config, ports node.Ports, target RecoveryTarget,
+) (*statemachine.Machine, error) {
 	re, err := newReplayer(config, ports)
 	if err != nil {
 		return nil, err

@@ -109,14 +109,16 @@ var (
 	markUncommittedTailKept = mark.Rare("a forced start keeps entries above the commit index")
 )
 
-// ForceNewCluster forces a new cluster in place: it makes a stopped member the sole member. The member
-// id, cluster id and Raft log are kept. Appended entries remove the other members, so one that
-// returns learns that it was removed. ForceNewCluster uses the disks and logger of ports.
+// ForceNewCluster forces a new cluster in place: it makes a stopped member the sole member. The
+// member id, cluster id and Raft log are kept. Appended entries remove the other members, so one
+// that returns learns that it was removed. ForceNewCluster uses the disks and logger of ports.
 //
 // The WAL stays as it is, and changed is false, if the disks are empty, or the member is already
 // alone and has no continuous backup. Since data format 13, a member with data begins a new
 // cluster history.
-func ForceNewCluster(config core.Config, ports node.Ports) (remains DataSummary, changed bool, err error) {
+func ForceNewCluster(
+	config core.Config, ports node.Ports,
+) (remains DataSummary, changed bool, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, false, err
 	}
@@ -217,8 +219,8 @@ func (r *replayedMember) singleMemberChanges(
 
 // applyMemberChanges encodes changes as entries, and applies them. They are self's proposals, in
 // its new incarnation and a new term, and they commit the whole WAL. The last entries end the
-// removed members' departures (statemachine.DepartureDone), so that their messages are never accepted:
-// they may still form a quorum.
+// removed members' departures (statemachine.DepartureDone), so that their messages are never
+// accepted: they may still form a quorum.
 func (r *replayedMember) applyMemberChanges(self uint64, changes []logentry.MemberChange) wal.Batch {
 	last, term := r.machine.Applied()
 	term = max(term, r.recovered.HardState.GetTerm()) + termGap
@@ -321,10 +323,10 @@ func (r *DataSummary) FindMember(name string) (member logentry.MemberInfo, err e
 		name, strings.Join(known, ", "), advice)
 }
 
-// RecoverAsNew recovers a new cluster from a member's data, and writes it to the disks of to. The member
-// keeps its id, and becomes the only voter. Its own disks are not modified. RecoverAsNew uses the
-// disks and loggers of ports and to. The observer, if any, receives the entries that now count as
-// committed.
+// RecoverAsNew recovers a new cluster from a member's data, and writes it to the disks of to. The
+// member keeps its id, and becomes the only voter. Its own disks are not modified. RecoverAsNew
+// uses the disks and loggers of ports and to. The observer, if any, receives the entries that now
+// count as committed.
 func RecoverAsNew(config core.Config, ports node.Ports, opts NewClusterOptions, to node.Ports) (remains DataSummary, err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return remains, err

@@ -77,7 +77,9 @@ func (p *RestorePoint) Compare(others Others) ([]Comparison, error) {
 }
 
 // RecoverAsNew writes the initial state of a new cluster, whose only voter is the data's owner.
-func (p *RestorePoint) RecoverAsNew(opts NewClusterOptions, to node.Ports) (result Recovered, err error) {
+func (p *RestorePoint) RecoverAsNew(
+	opts NewClusterOptions, to node.Ports,
+) (result Recovered, err error) {
 	result.Member = port.MemberID(p.id.Member)
 	result.Before = p.id.Cluster
 	result.Cluster = opts.Cluster

@@ -21,8 +21,8 @@ type Damage struct {
 	File   string `json:"file"` // path
 	Offset int64  `json:"offset"`
 	Reason string `json:"reason"`
-	// NonFatal is set if the member starts despite the damage: the data is unused, only retained for
-	// lagging followers, or a redundant copy of the lineage file.
+	// NonFatal is set if the member starts despite the damage: the data is unused, only retained
+	// for lagging followers, or a redundant copy of the lineage file.
 	NonFatal bool `json:"spare"`
 }
 

@@ -76,9 +76,9 @@ type Network interface {
 	// to unlisted members, and closes their connections. It does not block.
 	//
 	// A removed member is listed with Removed. The network drops its messages, and reports the
-	// removal when it connects (node.Member.ReportedRemoved on that side). An unlisted member may be a
-	// new one. If it belongs to the same cluster, its messages are delivered, and can be answered
-	// until the next call.
+	// removal when it connects (node.Member.ReportedRemoved on that side). An unlisted member may
+	// be a new one. If it belongs to the same cluster, its messages are delivered, and can be
+	// answered until the next call.
 	SetPeers(peers []Peer)
 	// ConnectedFor returns how long a member has been connected in both directions without known
 	// interruption, or 0 if it is not connected. It does not block.
@@ -126,8 +126,8 @@ type Disk interface {
 	List() ([]string, error)
 	// SyncDir makes all creations, renames and removals so far durable.
 	SyncDir() error
-	// FreeSpace returns the free space in bytes, which other processes may take first. An error means
-	// that it is unknown.
+	// FreeSpace returns the free space in bytes, which other processes may take first. An error
+	// means that it is unknown.
 	FreeSpace() (int64, error)
 }
 

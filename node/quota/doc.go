@@ -5,8 +5,8 @@
 //   - AlarmClearer clears that alarm once there is space again, as clearing.go decides.
 //   - AutoCompactor compacts the history on etcd's schedule.
 //
-// pinnedviews.go ends the readers that keep too many compacted versions, and defers the alarm meanwhile.
-// The decisions see no Env, and testdata has a script for each.
+// pinnedviews.go ends the readers that keep too many compacted versions, and defers the alarm
+// meanwhile. The decisions see no Env, and testdata has a script for each.
 //
 // # Invariants
 //

@@ -18,9 +18,9 @@
 //   - A member halts if it finds a batch of its own incarnation that it has not proposed. Its data
 //     directory is an old copy.
 //
-// Queueing, fairness, retry timers and timeouts are left to package retryqueue. Package node applies
-// the committed entries, and passes their results to [Proposals.Respond]. Requests are validated
-// and authorized before they arrive here.
+// Queueing, fairness, retry timers and timeouts are left to package retryqueue. Package node
+// applies the committed entries, and passes their results to [Proposals.Respond]. Requests are
+// validated and authorized before they arrive here.
 //
 // # Concurrency
 //

@@ -149,7 +149,8 @@ func (p *Proposals) ProposeChange(
 	c *logentry.MemberChange, patience core.Cancellation, done func(core.Applied, error),
 ) {
 	p.env.RequestTurn()
-	p.window.Add(p.env.Now(), core.InternalPriority, pendingRequest{change: c, cancellation: patience}, 0, done)
+	p.window.Add(p.env.Now(), core.InternalPriority,
+		pendingRequest{change: c, cancellation: patience}, 0, done)
 }
 
 // Flush batches the queued requests and sends them, as far as the window allows.

@@ -17,9 +17,9 @@ var markReadSetMissing = mark.Staged(
 	"the format version is upgraded while a request without a read set is queued")
 
 // optimisticRequest is a request whose effect depends on large values. This member reads the
-// values, and proposes the request together with its read set (see statemachine.ReadSetBuilder). If a value
-// changes before the entry is applied, the request conflicts and is retried with a new read set.
-// The caller does not see the retries.
+// values, and proposes the request together with its read set (see statemachine.ReadSetBuilder). If
+// a value changes before the entry is applied, the request conflicts and is retried with a new read
+// set. The caller does not see the retries.
 type optimisticRequest struct {
 	proposals *Proposals
 	priority  core.Priority

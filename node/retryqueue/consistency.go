@@ -2,8 +2,8 @@ package retryqueue
 
 import "fmt"
 
-// CheckConsistency compares the window's counters with its requests. A counter that drifts refuses or
-// stalls requests.
+// CheckConsistency compares the window's counters with its requests. A counter that drifts refuses
+// or stalls requests.
 func (w *Queue[Q, A, S]) CheckConsistency() error {
 	type counters struct{ count, bytes, inFlight, inFlightCost, queuedCost int }
 	var have counters

@@ -50,7 +50,8 @@ func (f *Fence) Tick() {
 	}
 	if f.proof == nil {
 		f.proof = &proof{client: newClient(f.options, f.host), now: f.host.Now,
-			interval: f.options.PollInterval / 10, promotionID: state.Promotion.Began, due: f.host.Now()}
+			interval: f.options.PollInterval / 10, promotionID: state.Promotion.Began,
+			due: f.host.Now()}
 	}
 	f.proof.tick(state)
 }

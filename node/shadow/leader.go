@@ -28,8 +28,8 @@ import (
 type Options struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
-	// PollInterval is the poll interval for the source's revision and compaction. Leases are synced a fifth
-	// as often, and a promotion polls ten times as often.
+	// PollInterval is the poll interval for the source's revision and compaction. Leases are synced
+	// a fifth as often, and a promotion polls ten times as often.
 	PollInterval time.Duration
 	// Compare is the interval between hash comparisons, and between syncs of the users.
 	Compare time.Duration

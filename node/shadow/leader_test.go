@@ -79,7 +79,8 @@ func newRigAt(t *testing.T, version format.Version, endpoints ...string) *rig {
 	r.machine.Apply(1, 2, &logentry.Proposal{Origin: origin(1), Raise: version}, false)
 	r.must(logentry.Follow{Kind: logentry.FollowBegin})
 	r.Leader = NewLeader(
-		Options{Endpoints: endpoints, PollInterval: time.Second, Compare: time.Hour, PieceBytes: 99},
+		Options{Endpoints: endpoints, PollInterval: time.Second, Compare: time.Hour,
+			PieceBytes: 99},
 		Host{Source: r, Lane: r, Logger: r, View: r.machine.Published,
 			Now: func() port.Instant { return r.now }, UnixMs: func() int64 { return 0 },
 			TokenKey: func() string { return "key" },

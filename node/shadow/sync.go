@@ -162,7 +162,8 @@ func (l *Leader) proposeLeases(step uint64, leases []logentry.Lease, done func(e
 
 var (
 	markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
-	markLoginNoticed = mark.Rare("a login shows a shadow that its source has enabled authentication")
+	markLoginNoticed = mark.Rare(
+		"a login shows a shadow that its source has enabled authentication")
 )
 
 // syncUsersIfDue is time-based, because every call that reports on users adds to etcd's Raft log. A

@@ -102,8 +102,8 @@ func (l Limit) String() string {
 func MiB(bytes int64) string { return fmt.Sprintf("%d MiB", (bytes+1<<20-1)>>20) }
 
 // AlarmReserve returns how much may still be stored under the NOSPACE alarm that the member raises
-// (statemachine/nospacereserve.go). It is set aside in memory and on disk, so that a restart still fits
-// when it is used up.
+// (statemachine/nospacereserve.go). It is set aside in memory and on disk, so that a restart still
+// fits when it is used up.
 func (d Disks) AlarmReserve(l Limit) int64 {
 	return min(l.Bytes/32, d.Reserve())
 }

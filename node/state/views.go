@@ -155,7 +155,8 @@ func (v *Views) CheckPublished() error {
 // A learner counts as another member. It may have applied and served an entry that still waits here
 // for values from the disk.
 func (v *Views) locallyLinearizable() bool {
-	if v.env.Role() != core.Leader || v.env.Err() != nil || v.env.Stopping() || !v.env.SoleMember() ||
+	if v.env.Role() != core.Leader || v.env.Err() != nil || v.env.Stopping() ||
+		!v.env.SoleMember() ||
 		v.machine.Following().Phase.Follows() {
 		return false
 	}

@@ -35,8 +35,8 @@ type Ports struct {
 	FreeMemory func()
 	// Compacted reports a finished physical compaction. It may be nil.
 	Compacted func(versions uint64, took time.Duration)
-	// CheckSnapshotMemory returns an error if the current state and an incoming one, which together take this
-	// many bytes, do not fit in memory. It is called on SnapshotLane.
+	// CheckSnapshotMemory returns an error if the current state and an incoming one, which together
+	// take this many bytes, do not fit in memory. It is called on SnapshotLane.
 	CheckSnapshotMemory func(bytes int64) error
 	// Budget returns the current value of Limits.StoreBytes.
 	Budget func() int64

@@ -15,7 +15,8 @@ type progress struct {
 	due       int   // watchers whose periodic notification is due
 	target    int64 // the head at request time; no lower revision is reported
 	sentRev   int64 // highest revision sent with events or progress
-	// awaitsRegistry is set if a cohort could not scan up to the head in this step; see scheduleToHead.
+	// awaitsRegistry is set if a cohort could not scan up to the head in this step; see
+	// scheduleToHead.
 	awaitsRegistry bool
 }
 

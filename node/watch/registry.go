@@ -11,8 +11,8 @@ import (
 	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
-// Registry is a member's registry of watched ranges. The zero value is ready for use. It is used only on
-// the event loop.
+// Registry is a member's registry of watched ranges. The zero value is ready for use. It is used
+// only on the event loop.
 type Registry struct {
 	// AttachEvents is the most events that Attach scans (default 4,096). Set it before first use.
 	AttachEvents int
@@ -124,10 +124,10 @@ func (h *Registry) markAll(first, last int64) {
 
 var markLookTwice = mark.New("two compactions are applied in one turn")
 
-// ScanBeforeCompaction records which interests match the newest events, before a compaction hides these events from
-// Publish. It neither marks nor wakes interests. changes returns the events from a revision up to
-// head. The member calls Look within a turn, and must not attach an interest until that turn has
-// published.
+// ScanBeforeCompaction records which interests match the newest events, before a compaction hides
+// these events from Publish. It neither marks nor wakes interests. changes returns the events from
+// a revision up to head. The member calls Look within a turn, and must not attach an interest until
+// that turn has published.
 //
 // Look is called between two requests of one Raft entry. Entries cannot simply end at a compaction,
 // because older members do not end them there.

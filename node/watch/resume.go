@@ -10,8 +10,8 @@ import (
 
 // This file ends a stream whose client will resume its watches on a new one.
 
-// ErrReauthenticate, as a result of Options.Authorize, halts the whole stream instead of cancelling one
-// watch. The stream then takes no request and sends no event, and its owner calls End. clientv3
+// ErrReauthenticate, as a result of Options.Authorize, halts the whole stream instead of cancelling
+// one watch. The stream then takes no request and sends no event, and its owner calls End. clientv3
 // retries this code: it logs in again, and resumes.
 var ErrReauthenticate = status.Error(codes.Unavailable,
 	"detcd: the watch stream's token or permissions have changed; log in again, and resume")

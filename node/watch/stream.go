@@ -58,10 +58,10 @@ type Options struct {
 	// SharedBytes is the minimum size of a shared event (default 64 KiB, or 8 KiB for live
 	// watchers).
 	SharedBytes int
-	// Authorize authorizes the stream's client to read a key range, given in the API's form, in v. It is
-	// called for each new watch, with creating set, and for all watches when users or roles change.
-	// Denied watches are cancelled before the stream sends any event of that view. It runs only
-	// within the stream's methods. Nil allows everything. See also ErrReauthenticate.
+	// Authorize authorizes the stream's client to read a key range, given in the API's form, in v.
+	// It is called for each new watch, with creating set, and for all watches when users or roles
+	// change. Denied watches are cancelled before the stream sends any event of that view. It runs
+	// only within the stream's methods. Nil allows everything. See also ErrReauthenticate.
 	Authorize func(v *statemachine.View, key, end []byte, creating bool) error
 	// Await starts the repair of a damaged value from peers. It calls done in a turn, once the
 	// value is repaired or no peer has it. If Await is nil, a watch that needs such a value is

@@ -30,16 +30,17 @@ type WatchedRange struct {
 	slot   [2]int // indexes in the two interestLists
 }
 
-// NewWatchedRange returns an interest in one key (end is empty), in [key, end), or in all keys from key
-// on (end is "\0"). wake is called in a turn each time the range becomes marked, after the registry
-// has scanned all published events. It must not block, and may attach and detach interests.
+// NewWatchedRange returns an interest in one key (end is empty), in [key, end), or in all keys from
+// key on (end is "\0"). wake is called in a turn each time the range becomes marked, after the
+// registry has scanned all published events. It must not block, and may attach and detach
+// interests.
 func NewWatchedRange(key, end []byte, wake func()) *WatchedRange {
 	return &WatchedRange{span: spanOf(key, end), wake: wake}
 }
 
-// OnAuthChange registers an auth change callback, which runs in a turn when users or roles differ from
-// those in v. A client that loses access thus notices without waiting for an event. onChange must
-// not block. The interest must not be attached yet.
+// OnAuthChange registers an auth change callback, which runs in a turn when users or roles differ
+// from those in v. A client that loses access thus notices without waiting for an event. onChange
+// must not block. The interest must not be attached yet.
 func (i *WatchedRange) OnAuthChange(v *statemachine.View, onChange func()) {
 	i.onAuthChange, i.authState = onChange, authStateOf(v)
 }

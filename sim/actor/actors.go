@@ -41,9 +41,10 @@ type Kind struct {
 }
 
 // Plan names that other packages need. WaiterRevokerPart is waiterRevoker, MembershipChangePart is
-// membershipOperator, and FaultFreeClients are the clients of JoinFaultFree. The shrinker treats them
-// specially, as they have state that their requests do not capture.
-const WaiterRevokerPart, MembershipChangePart, FaultFreeClients = "executioner", "turnover", "clients in calm"
+// membershipOperator, and FaultFreeClients are the clients of JoinFaultFree. The shrinker treats
+// them specially, as they have state that their requests do not capture.
+const WaiterRevokerPart, MembershipChangePart, FaultFreeClients = "executioner", "turnover",
+	"clients in calm"
 
 // Kinds lists the actors. They run beside the Setup.Clients clients, which send random requests
 // from a workload.Mix. Stored plans contain the names, which therefore must not change. Append new

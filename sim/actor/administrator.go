@@ -118,7 +118,8 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 			a.SwitchEndpoint()
 		}
 		// A refusal at apply time is final: the user already exists, or does not.
-		done(ok || o.Outcome == linearizability.Rejected && o.Index > 0 && !client.OfIdentity(o.Err))
+		done(ok || o.Outcome == linearizability.Rejected && o.Index > 0 &&
+			!client.OfIdentity(o.Err))
 	}
 	op = a.Send(m, "")
 }

@@ -123,8 +123,10 @@ const maxHandles = 2
 // at most four times RetainBytes or the state's size.
 func excessSegments(p *cluster.Process) string {
 	accounting, config := p.Member.FileAccounting(), &p.Replica.Cluster.Setup.Node
-	limit := 4 * max(cmp.Or(config.RetainBytes, 64<<20), accounting.SnapshotBytes+accounting.ValuesInFiles)
-	if len(accounting.Segments) < 2 || accounting.Segments[1].Before > p.Member.Status().SnapshotIndex {
+	limit := 4 * max(cmp.Or(config.RetainBytes, 64<<20),
+		accounting.SnapshotBytes+accounting.ValuesInFiles)
+	if len(accounting.Segments) < 2 ||
+		accounting.Segments[1].Before > p.Member.Status().SnapshotIndex {
 		return ""
 	}
 	var withoutOldest int64

@@ -33,7 +33,8 @@ func (c *Checks) addBucketChecks() {
 		noted: map[string][]uint64{}, orphans: map[string]bool{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Replica, c.Counts.LastMemberRecoveries}
+		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Replica,
+			c.Counts.LastMemberRecoveries}
 	})
 }
 
@@ -97,8 +98,8 @@ func (c *Checks) startsBeforeRetention(s archive.RestorableInterval) bool {
 	})
 }
 
-// checkBackupNote checks a committed record of an upload. Members rely on it to truncate the log, and
-// to report healthy backups.
+// checkBackupNote checks a committed record of an upload. Members rely on it to truncate the log,
+// and to report healthy backups.
 func (c *Checks) checkBackupNote(n *logentry.BackupNote) {
 	if n == nil || n.Uploaded == 0 {
 		return

@@ -217,7 +217,8 @@ func (c *Checks) handleRaftEntry(e core.LogEntry) {
 // checkState checks a member's state after it has applied an entry or installed a snapshot.
 func (c *Checks) checkState(ps *processState, s core.IndexedHash, installed bool) {
 	if last := ps.applied; s.Index <= last || !installed && last != 0 && s.Index != last+1 {
-		c.Failf("order of application", "%s applies entry %d after %d", ps.Replica.Name, s.Index, last)
+		c.Failf("order of application", "%s applies entry %d after %d", ps.Replica.Name, s.Index,
+			last)
 	}
 	ps.applied = s.Index
 	c.Violated(c.States.Observe(uint64(ps.Replica.Peer.ID), s.Index, s.Hash))

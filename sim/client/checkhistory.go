@@ -92,7 +92,8 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 		}
 	}
 	// Run porcupine even after a violation, as its visualization helps.
-	ops := requests.ResolveUnknown(committedLog.Succeeded(), requests.WithMemberWrites(committedLog, cl.History))
+	ops := requests.ResolveUnknown(committedLog.Succeeded(),
+		requests.WithMemberWrites(committedLog, cl.History))
 	ops = slices.DeleteFunc(ops, func(o linearizability.Operation) bool { return isFloodPut(o.Request) })
 	report, v := requests.CheckPorcupine(ops, func(i int) string {
 		if i < len(cl.Groups) {
@@ -117,7 +118,9 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 	return report.Visualize
 }
 
-func (cl *Clients) checkAccess(committedLog *linearizability.CommittedLog) (v *linearizability.Violation) {
+func (cl *Clients) checkAccess(
+	committedLog *linearizability.CommittedLog,
+) (v *linearizability.Violation) {
 	if cl.Setup.Users {
 		cl.Counts.Access, v = access.Check(access.Run{CommittedLog: committedLog, History: cl.History, Calls: cl.accesses, Watches: cl.Watches, TokenExpired: cl.tokenMayBeExpired})
 	}
@@ -135,7 +138,8 @@ func (cl *Clients) leaseBounds() leases.Bounds {
 	return leases.Bounds{Drift: setup.MaxDrift, LeaderAppliedAt: func(index uint64) int64 { return c.Led[index] }, Tenures: c.Tenures, TimerStarts: c.Begun,
 		MinTTL:             call.MinLeaseTTL(cl.Setup.Node.TickInterval, cl.Setup.Node.ElectionTicks),
 		CheckpointInterval: int64(config.LeaseCheckpointInterval),
-		PromotionExtension: int64(config.TickInterval) * int64(config.ElectionTicks), Slack: leaseSlack, Now: cl.Now()}
+		PromotionExtension: int64(config.TickInterval) * int64(config.ElectionTicks),
+		Slack:              leaseSlack, Now: cl.Now()}
 }
 
 // isServiceRequest reports whether a member may have proposed r for a lock or election call.

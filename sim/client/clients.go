@@ -162,7 +162,8 @@ type processState struct {
 
 func stateOf(p *cluster.Process) *processState { return cluster.Local[processState](p) }
 
-// StopServing gracefully shuts down a stopped member's client API server: every call gets a response.
+// StopServing gracefully shuts down a stopped member's client API server: every call gets a
+// response.
 func (cl *Clients) StopServing(p *cluster.Process, done func()) {
 	stateOf(p).runtime.Close()
 	p.Replica.Process = nil

@@ -427,6 +427,6 @@ func IsOpen(s *cluster.Replica) bool {
 // Serves reports whether the member accepts streams. Learners do not.
 func Serves(s *cluster.Replica) bool { return IsOpen(s) && !s.Process.Member.Status().Learner }
 
-// ClientsAvoid reports whether clients avoid a removed member, which may keep running with stale state
-// if it never learns of its removal. In the fault phase they still call it.
+// ClientsAvoid reports whether clients avoid a removed member, which may keep running with stale
+// state if it never learns of its removal. In the fault phase they still call it.
 func ClientsAvoid(s *cluster.Replica) bool { return s.Cluster.Healed && s.Removed }

@@ -19,9 +19,9 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
-// Link is the server side of a call: a frontend.CallTransport with checks, and a client that may stall or
-// cancel. Its owner sets the callbacks, and then delivers the first request. All methods run in
-// turns.
+// Link is the server side of a call: a frontend.CallTransport with checks, and a client that may
+// stall or cancel. Its owner sets the callbacks, and then delivers the first request. All methods
+// run in turns.
 type Link struct {
 	front   codec.CallTransport
 	runtime *callRuntime
@@ -247,7 +247,8 @@ func (l *Link) Send(response any) error {
 	return err
 }
 
-// SendWatchResponses implements serve.Transport. The events of a large response are read as it is pushed.
+// SendWatchResponses implements serve.Transport. The events of a large response are read as it is
+// pushed.
 func (l *Link) SendWatchResponses(out []watch.Response) (int, error) {
 	l.checkReserved(len(out[0].Events))
 	return l.front.SendWatchResponses(out[:1])

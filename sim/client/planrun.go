@@ -127,7 +127,8 @@ func (cl *Clients) resolveRequest(e *plan.Event) proto.Message {
 	m := proto.Clone(e.Request)
 	behind, err := strconv.ParseInt(e.Value(behindChoice), 10, 64)
 	if field := revisionField(m); field != nil && err == nil {
-		m.ProtoReflect().Set(field, protoreflect.ValueOfInt64(max(1, cl.NewestSeenRevision()-behind)))
+		m.ProtoReflect().Set(field,
+			protoreflect.ValueOfInt64(max(1, cl.NewestSeenRevision()-behind)))
 	}
 	return As(e.Request, m)
 }

@@ -126,7 +126,8 @@ func (s *Session) Unlock(key []byte, done func(answered bool)) {
 func (s *Session) retryIfRefused(reply Reply, retry func()) bool {
 	err, _ := reply.Value.(error)
 	refused := isAnyOf(err, rpctypes.ErrGRPCRequestTooManyRequests) ||
-		s.Run.FaultFree.On && isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty)
+		s.Run.FaultFree.On &&
+			isAnyOf(err, rpctypes.ErrGRPCInvalidAuthToken, rpctypes.ErrGRPCUserEmpty)
 	if refused {
 		s.Run.World.After(50*time.Millisecond, world.Client, retry)
 	}

@@ -37,7 +37,9 @@ func (c *statusChecker) captureStart(process *cluster.Process) callStart {
 
 // checkResponse checks a response as the member sends it, in a turn. index is the applied index of
 // the state that it was read from, or 0 if unknown.
-func (c *statusChecker) checkResponse(s *cluster.Replica, value any, index uint64, start callStart) {
+func (c *statusChecker) checkResponse(
+	s *cluster.Replica, value any, index uint64, start callStart,
+) {
 	m, ok := value.(proto.Message)
 	if !ok || s.Process == nil {
 		return

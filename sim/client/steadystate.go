@@ -22,9 +22,9 @@ type FaultFree struct {
 }
 
 const (
-	// FaultFreeWithin is the latency bound. It need not cover retransmission after an election timeout,
-	// as no message is lost. The worst case is several consecutive WAL writes on the slow disks of
-	// two members.
+	// FaultFreeWithin is the latency bound. It need not cover retransmission after an election
+	// timeout, as no message is lost. The worst case is several consecutive WAL writes on the slow
+	// disks of two members.
 	FaultFreeWithin = 3 * time.Second
 	// FaultFreeOps is the maximum number of requests in the phase.
 	FaultFreeOps = 80

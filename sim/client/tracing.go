@@ -14,7 +14,8 @@ import (
 
 const invariantTrace = "an entry carries the trace ID of one of its traced requests"
 
-// traces gives puts a trace ID, as netio/apiserver does for sampled calls, and finds it in the Raft log.
+// traces gives puts a trace ID, as netio/apiserver does for sampled calls, and finds it in the Raft
+// log.
 type traces struct {
 	rng *prng.Source
 	// Neither map is iterated. byIndex omits entries whose format has no trace IDs.

@@ -92,7 +92,8 @@ func (rt *callRuntime) checkPendingWaits() {
 		waited := rt.runTime - wait.startedAt
 		overdue := waited > wait.timeout+time.Second
 		if overdue && !skips.UnboundedWait.If(&rt.clients.Counts, wait.unbounded) {
-			rt.fail(wait.link, InvariantAnswered, "%s has no result after the member has run for %v",
+			rt.fail(wait.link, InvariantAnswered,
+				"%s has no result after the member has run for %v",
 				wait.name, waited.Round(time.Millisecond))
 		}
 	}

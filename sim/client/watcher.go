@@ -268,7 +268,8 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 		w.maybeResumeElsewhere(s, rec, resp.GetCancelReason())
 		if resp.GetCompactRevision() > 0 {
 			r.Counts.WatchesCompacted++
-			if len(rec.Responses) > 2 && len(rec.Responses[len(rec.Responses)-2].Response.GetEvents()) > 0 {
+			if len(rec.Responses) > 2 &&
+				len(rec.Responses[len(rec.Responses)-2].Response.GetEvents()) > 0 {
 				r.Counts.WatchesCompactedInCatchUp++
 			}
 		}

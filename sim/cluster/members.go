@@ -87,7 +87,8 @@ func (o observer) Reconfigured(config core.Configuration) {
 		Voters: slices.Sorted(
 			slices.Values(config.Voters)), Learners: slices.Sorted(slices.Values(config.Learners)),
 	}
-	newest, v := c.Memberships.Observe(uint64(o.Replica.Peer.ID), config.Index, change.Now, raftRoster)
+	newest, v := c.Memberships.Observe(uint64(o.Replica.Peer.ID), config.Index, change.Now,
+		raftRoster)
 	c.Violated(v)
 	change.Newest = newest
 	if newest {

@@ -41,7 +41,9 @@ func (a *startAttempt) processAt(url string) *Process {
 // Prepare implements boot.Others, as do the following methods.
 func (a *startAttempt) Prepare() error { return nil }
 
-func (a *startAttempt) FetchMemberList(url string) (cluster uint64, members []*pb.Member, err error) {
+func (a *startAttempt) FetchMemberList(
+	url string,
+) (cluster uint64, members []*pb.Member, err error) {
 	o := a.processAt(url)
 	if o == nil {
 		return 0, nil, errNoResponse

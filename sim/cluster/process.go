@@ -161,12 +161,15 @@ func (o observer) Damaged(file string, offset int64, repaired bool) {
 }
 
 // Cleaned implements core.Observer.
-func (o observer) Cleaned(files []uint32) { notify2(o.Replica.Cluster.On.Cleaned, o.Process, files) }
+func (o observer) Cleaned(files []uint32) {
+	notify2(o.Replica.Cluster.On.Cleaned, o.Process, files)
+}
 
 // RoleChanged implements core.Observer.
 func (o observer) RoleChanged(s core.RaftState) {
 	c := o.Replica.Cluster
-	c.Story.Say("%s is %v in term %d, leader %s", o.Replica.Name, s.Role, s.Term, c.NameOf(s.Leader))
+	c.Story.Say("%s is %v in term %d, leader %s", o.Replica.Name, s.Role, s.Term,
+		c.NameOf(s.Leader))
 	if s.Role == core.Leader && o.Role != core.Leader {
 		c.Counts.Leaders++
 		notify(c.On.Elected, o.Process)

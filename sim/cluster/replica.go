@@ -201,7 +201,9 @@ func (s *Replica) Retire() {
 }
 
 // Stagger draws a delay of up to limit, so that members do not start simultaneously.
-func (s *Replica) Stagger(limit time.Duration) time.Duration { return s.startRNG.Duration(0, limit) }
+func (s *Replica) Stagger(limit time.Duration) time.Duration {
+	return s.startRNG.Duration(0, limit)
+}
 
 // Crash ends the member's process immediately. With powerLoss, its disks may lose unsynced data.
 func (s *Replica) Crash(powerLoss bool) {

@@ -8,8 +8,8 @@ import (
 // WallClockStart is the true wall-clock time at the start of a run. It is deliberately not round.
 var WallClockStart = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
 
-// wallClock is a host's wall clock. It records all its steps, so that checks can find when it showed
-// a date.
+// wallClock is a host's wall clock. It records all its steps, so that checks can find when it
+// showed a date.
 type wallClock struct {
 	cluster *Cluster
 	steps   []clockStep // in order; the first is at time 0

@@ -17,7 +17,8 @@ func newAmbushes(in *Injector) actions {
 	mark.Listen(func(m *mark.Mark) {
 		hits[m]++
 		host := in.World.Acting()
-		if rng == nil || in.Healed || hits[m] > 3 || host == nil || host.Index() >= len(in.Replicas) ||
+		if rng == nil || in.Healed || hits[m] > 3 || host == nil ||
+			host.Index() >= len(in.Replicas) ||
 			!rng.Permille(150/hits[m]) {
 			return
 		}
@@ -39,7 +40,9 @@ func newAmbushes(in *Injector) actions {
 const strikes = 7
 
 // strike hits a member, or the leader instead, with a fault that lasts for d.
-func (in *Injector) strike(s *cluster.Replica, atLeader bool, how int, d time.Duration, when string) {
+func (in *Injector) strike(
+	s *cluster.Replica, atLeader bool, how int, d time.Duration, when string,
+) {
 	if atLeader {
 		s = in.Leader()
 	}

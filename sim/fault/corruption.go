@@ -96,7 +96,8 @@ func CorruptEntries(s *cluster.Replica, rng *prng.Source, permille int) {
 	damage.RecordCorruption(s)
 	log := s.Host.Disk("wal")
 	for _, e := range walRecords(log) {
-		if e.Kind == "entry" && rng.Permille(permille) && log.FlipBits(e.File, e.Offset+e.Bytes/2, 1) {
+		if e.Kind == "entry" && rng.Permille(permille) &&
+			log.FlipBits(e.File, e.Offset+e.Bytes/2, 1) {
 			s.Cluster.Counts.BitFlips++
 		}
 	}

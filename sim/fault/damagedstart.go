@@ -142,7 +142,8 @@ func checkDamageReport(p *cluster.Process, file string, offset int64, repaired b
 	deleted := slices.ContainsFunc(cluster.DiskNames, func(name string) bool {
 		d := s.Host.Disk(name)
 		renamed := strings.Replace(file, ".log", ".seg", 1)
-		return d.RemovedWithDefects(file) || d.RemovedWithDefects(renamed) || d.ReadFailed(file) || d.ReadFailed(renamed)
+		return d.RemovedWithDefects(file) || d.RemovedWithDefects(renamed) || d.ReadFailed(file) ||
+			d.ReadFailed(renamed)
 	})
 	if !repaired && !deleted && !s.MayBeDamaged && !check.Defective(s) &&
 		!(s.ValuesDamaged && check.IsValueFile(file)) {

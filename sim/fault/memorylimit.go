@@ -103,7 +103,8 @@ func (m *memoryLimits) inject(f *injection) bool {
 	}).For(d)
 	m.Effects.After(d, func() {
 		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.FaultFree() > d
-		if undisturbed && joined && d > 2*time.Second && hasKeys(p) && !p.Member.Status().NeedsSpaceAlarm {
+		if undisturbed && joined && d > 2*time.Second && hasKeys(p) &&
+			!p.Member.Status().NeedsSpaceAlarm {
 			m.Failf(invariantLowSpace, "%s has had too little memory for %v, and does not report it", s.Name, d)
 		}
 	})
@@ -121,7 +122,8 @@ func (m *memoryLimits) checkJoiner(p *cluster.Process) {
 		*since = 0
 	} else if *since == 0 {
 		*since = overdrawnSince(now)
-	} else if d := now - time.Duration(*since); d > 2*time.Second && p.Replica.Host.FaultFree() > d {
+	} else if d := now - time.Duration(*since); d > 2*time.Second &&
+		p.Replica.Host.FaultFree() > d {
 		m.Failf(invariantLowSpace, "%s has caught up for %v without the memory", p.Replica.Name, d)
 	}
 }

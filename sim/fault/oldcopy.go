@@ -35,8 +35,8 @@ func injectOldCopy(in *Injector, f *injection) bool {
 }
 
 // Revert copies a member's disks while it is down, and restores the copy later. The other members
-// keep running, or are stopped too, so that no leader remembers its acknowledgements. oldcopyvote.go
-// checks that they expose the copy.
+// keep running, or are stopped too, so that no leader remembers its acknowledgements.
+// oldcopyvote.go checks that they expose the copy.
 func (in *Injector) Revert(s *cluster.Replica, revertAfter time.Duration, rng *prng.Source) {
 	crash(s, false, ", and its disks are copied")
 	old, err := wal.Verify(s.Host.Disk("wal"))

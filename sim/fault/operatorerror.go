@@ -79,7 +79,9 @@ func LogDir(s *cluster.Replica) string {
 	return dir
 }
 
-func memberDir(s *cluster.Replica) string { return filepath.Join(s.Flags.DataDir, datadir.MemberName) }
+func memberDir(s *cluster.Replica) string {
+	return filepath.Join(s.Flags.DataDir, datadir.MemberName)
+}
 
 func setWrongWALDir(_ *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) bool {
 	if s.Flags.WALDir != "" {

@@ -2,7 +2,7 @@
 // the engine of sim/detcdtest and of "detcd-sim serve".
 //
 // The same code runs in a synctest bubble, under a WebAssembly host with a virtual clock, and in
-// real time. A client's bytes go through node/http2, node/rpc and node/serve to the members of
+// real time. A client's bytes go through the packages of node/api to the members of
 // sim/cluster. The simulator's invariants are not checked here.
 //
 // Concurrency: any goroutine may call the exported methods. One mutex guards the whole simulation.

@@ -28,7 +28,8 @@ func faulty(s *cluster.Replica) bool {
 // partitioned member may still consider itself the leader, and does not count.
 func (c *Cluster) leader() *cluster.Replica {
 	for _, s := range c.sim.Replicas {
-		if !faulty(s) && s.Process.Role == core.Leader && 2*c.countFollowers(s) > len(c.sim.Replicas) {
+		if !faulty(s) && s.Process.Role == core.Leader &&
+			2*c.countFollowers(s) > len(c.sim.Replicas) {
 			return s
 		}
 	}

@@ -37,7 +37,8 @@ func callText(m proto.Message) string {
 		if len(r.GetValue()) == 0 {
 			return linearizability.FormatKey(r.GetKey())
 		}
-		return linearizability.FormatKey(r.GetKey()) + "=" + linearizability.FormatValue(r.GetValue())
+		return linearizability.FormatKey(r.GetKey()) + "=" + linearizability.FormatValue(
+			r.GetValue())
 	case *mvccpb.Event:
 		if r.GetType() == mvccpb.DELETE {
 			return callText(r.GetKv()) + " deleted"

@@ -60,7 +60,8 @@ func newRecorder(r *scenario.Run) *recorder {
 	})
 	r.On.Failed.Add(func(p *cluster.Process, err error) { rec.recordNotice(p.Replica, "stop", "stops: %v", err) })
 	r.On.Installed.Add(func(p *cluster.Process, s core.IndexedHash) {
-		rec.recordNotice(p.Replica, "snapshot", "installs the leader's snapshot at index %d", s.Index)
+		rec.recordNotice(p.Replica, "snapshot", "installs the leader's snapshot at index %d",
+			s.Index)
 	})
 	r.On.Damaged.Add(func(p *cluster.Process, file string, _ int64, repaired bool) {
 		if repaired {
@@ -95,8 +96,8 @@ func (r *recorder) recordCause(e recording.Event) recording.ID {
 	return id
 }
 
-// callerNames returns recording.Event.Code. It omits anonymous functions, whose names differ between
-// compilers, and the SendEncoded wrappers.
+// callerNames returns recording.Event.Code. It omits anonymous functions, whose names differ
+// between compilers, and the SendEncoded wrappers.
 func (r *recorder) callerNames() string {
 	var s stack
 	n := runtime.Callers(2, s[:])

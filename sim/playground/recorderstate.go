@@ -56,7 +56,8 @@ func memberState(s *cluster.Replica, previous recording.Member) recording.Member
 	switch {
 	case s.Process != nil:
 		status, tail := s.Process.Member.Status(), s.Process.Member.LogTail()
-		m = recording.Member{Role: status.Role.String(), Term: status.Term, Commit: status.Committed,
+		m = recording.Member{Role: status.Role.String(), Term: status.Term,
+			Commit:  status.Committed,
 			Applied: status.Applied, Waiting: status.PendingProposals + status.PendingReads,
 			Last: tail.Last, Durable: tail.Durable, Terms: tail.Terms, Unsynced: tail.UnsyncedBytes,
 			Snapshot: status.SnapshotIndex}

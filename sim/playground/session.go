@@ -128,8 +128,9 @@ func (s *Session) Advance(until time.Duration) {
 func (s *Session) Chunk(skip int) recording.Chunk {
 	events := s.recorder.events
 	return recording.Chunk{
-		Until: recording.TimeOf(s.Now()), Fingerprint: fmt.Sprintf("%016x", s.run.World.Fingerprint()),
-		Verdict: s.verdict(), Over: s.stopReason, Events: events[min(skip, len(events)):],
+		Until:       recording.TimeOf(s.Now()),
+		Fingerprint: fmt.Sprintf("%016x", s.run.World.Fingerprint()),
+		Verdict:     s.verdict(), Over: s.stopReason, Events: events[min(skip, len(events)):],
 	}
 }
 

@@ -77,7 +77,8 @@ func checkWaitsForPeers(c *cluster.Cluster) {
 	})
 	c.On.Committed.Add(func(p *cluster.Process, _ core.LogEntry) {
 		if contacted || c.World.Now() < deadline {
-			c.Failf(invariantOneCluster, "%s bootstraps; a peer has contacted it: %t", p.Replica.Name,
+			c.Failf(invariantOneCluster, "%s bootstraps; a peer has contacted it: %t",
+				p.Replica.Name,
 				contacted)
 		}
 	})

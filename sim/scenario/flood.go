@@ -159,7 +159,8 @@ const (
 	floodExcess = 20
 )
 
-// StartFlood starts a flood of puts with values of the given size. Each keeps a member busy for work.
+// StartFlood starts a flood of puts with values of the given size. Each keeps a member busy for
+// work.
 func StartFlood(r *Run, to *cluster.Replica, work time.Duration, size int) *Flooder {
 	f := &Flooder{run: r, To: to, workPerRequest: work, value: make([]byte, size)}
 	r.On.Committed.Add(f.chargeWork)

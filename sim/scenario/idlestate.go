@@ -56,7 +56,8 @@ func describeUnrest(r *Run, p *cluster.Process, busy []string) (promise, problem
 	case p.Replica.Host.LanesBusy():
 		return invariantIdle, "still uses its disks"
 	case status.Health.Cause != node.Healthy || status.Health.Wait != 0 || status.Stalled ||
-		status.NeedsSpaceAlarm || status.Backpressure || status.Installing || status.SnapshotOverdue ||
+		status.NeedsSpaceAlarm || status.Backpressure || status.Installing ||
+		status.SnapshotOverdue ||
 		status.Corrupt || status.Unsynced > 0 || status.Leader == 0 ||
 		status.Backup.Problem != "" ||
 		len(status.Waiting)+len(status.ForeignPeers)+status.PinnedViews > 0:

@@ -38,7 +38,8 @@ func (b *splitBrain) checkIgnores(side *cluster.Cluster, others []*cluster.Repli
 	}
 	side.On.Sending.Add(func(m cluster.Message) bool {
 		if foreign(m.To) && isResponse(m.Payload) {
-			b.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Replica.Name, b.NameOf(m.To),
+			b.Failf(invariantIsolation, "%s responds to %s: %s", m.From.Replica.Name,
+				b.NameOf(m.To),
 				node.MessageText(m.Payload))
 		}
 		return false
@@ -116,5 +117,6 @@ func (b *splitBrain) firstMissingReport(damaged bool) *cluster.Replica {
 }
 
 func reportsForeign(s, foreign *cluster.Replica) bool {
-	return s.Process != nil && slices.Contains(s.Process.Member.Status().ForeignPeers, foreign.Peer.ID)
+	return s.Process != nil &&
+		slices.Contains(s.Process.Member.Status().ForeignPeers, foreign.Peer.ID)
 }

@@ -39,7 +39,8 @@ func LateRenewal(r *Run) {
 	r.On.Sending.Add(func(m cluster.Message) bool { return dropping && m.From.Replica == l })
 	sentAt := r.Now()
 	rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{
-		SentAt: sentAt, Until: sentAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
+		SentAt: sentAt, Until: sentAt + int64(client.UnknownFor),
+		Outcome: linearizability.Unknown}})
 	renewed := func(ttl int64, err error) {
 		markLateRenewal.HitIf(ttl > 0 && !dropping)
 		if err == nil && ttl == 0 && r.Counts.Leaders == leaders {

@@ -134,7 +134,8 @@ func corruptValue(s *cluster.Replica, rng *prng.Source) *mvccpb.KeyValue {
 		}
 		s.Cluster.Story.Highlight("the only copy of %q is corrupted on %s's disk", kv.Key, s.Name)
 		s.ValuesDamaged = true
-		disk.FlipBits(values.Name(p.File), p.Offset+rng.Between(0, int64(p.Bytes)-1), 1<<rng.Intn(8))
+		disk.FlipBits(values.Name(p.File), p.Offset+rng.Between(0, int64(p.Bytes)-1),
+			1<<rng.Intn(8))
 		return kv
 	}
 	return nil

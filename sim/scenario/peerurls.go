@@ -27,7 +27,8 @@ const (
 // members listen there.
 func PeerConnectivity(r *Run) {
 	w := r.Faults.Routes
-	if r.begin(w != nil && r.Setup.MembershipChangeInterval == 0 && r.Counts.Added+r.Counts.Removed == 0 &&
+	if r.begin(w != nil && r.Setup.MembershipChangeInterval == 0 &&
+		r.Counts.Added+r.Counts.Removed == 0 &&
 		len(r.Replicas) > 1) {
 		restartWithOneWayDials(r)
 		w.OpenAll()

@@ -26,7 +26,8 @@ import (
 // loseAllButOne plays that disaster.
 func loseAllButOne(r *Run) {
 	rng := r.World.Stream("last ones")
-	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastMemberRecoveries == 0) || !r.AwaitConvergence() {
+	if !r.begin(len(r.Present()) >= 2 && r.Counts.LastMemberRecoveries == 0) ||
+		!r.AwaitConvergence() {
 		return
 	}
 	var history uint64

@@ -260,7 +260,8 @@ func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	switch derivable := bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix)); {
 	case p.Replica.MayBeDamaged:
 	case enabled != sc.authEnabled:
-		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v", p.Replica.Name,
+		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v",
+			p.Replica.Name,
 			enabled)
 	case enabled && derivable && p.Published > 0:
 		sc.Failf("a restored cluster is never open", "%s serves with a token key that the backup reveals",

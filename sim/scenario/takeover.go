@@ -86,7 +86,8 @@ func restorationOf(s *cluster.Replica, file []byte, initialMembers []core.Peer,
 	n := &s.Cluster.Setup.Node
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	return boot.Restoration{
-		Identity:     boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID, InitialMembers: initialMembers},
+		Identity: boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID,
+			InitialMembers: initialMembers},
 		RevisionBump: bump, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
 		State: func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 			return saved.State(b.Change)

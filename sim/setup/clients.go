@@ -45,7 +45,8 @@ func (se *Setup) pickHTTP2() {
 	if !s.Permille(200) {
 		return
 	}
-	se.HTTP2Calls = HTTP2Setup{Lines: 1 + s.Weighted([]int{6, 2, 1}), Cut: []int{0, 100, 600}[s.Intn(3)],
+	se.HTTP2Calls = HTTP2Setup{Lines: 1 + s.Weighted([]int{6, 2, 1}),
+		Cut:    []int{0, 100, 600}[s.Intn(3)],
 		Client: rpcclient.Config{Window: []int{0, 20_000, 2000, 300}[s.Intn(4)], Frame: []int{0, 3000, 200}[s.Intn(3)], EndApart: s.Permille(300)}}
 	if rng := prng.New(se.Seed, "forms"); rng.Permille(700) {
 		se.HTTP2Calls.Client.Forms = 1 + rng.Below(1<<20)

@@ -113,7 +113,8 @@ func (se *Setup) pickLoad(faults []Rate) {
 	l.Keys = []int{10, 100, 600, 2500}[s.Weighted([]int{3, 2, 2, 3})]
 	l.ValueBytes = min(16<<s.Intn(10), 64<<10/l.Keys)
 
-	se.FaultPhase = 4*time.Second + s.Duration(500*time.Second, 1300*time.Second)/time.Duration(l.Rate)
+	se.FaultPhase = 4*time.Second + s.Duration(500*time.Second,
+		1300*time.Second)/time.Duration(l.Rate)
 	se.Think /= 3
 	se.MembershipChangeInterval /= 2
 	se.FaultSpeedup = 4

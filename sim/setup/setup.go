@@ -77,7 +77,8 @@ type Setup struct {
 	LateStarts, OlderBuilds, EarlyFaults bool
 	// OldData is set if detcd 0.1.0 has bootstrapped the cluster. The part "old data" draws it.
 	OldData bool
-	// DialByAddress makes members dial each other by address. Otherwise messages are routed by member id.
+	// DialByAddress makes members dial each other by address. Otherwise messages are routed by
+	// member id.
 	DialByAddress bool
 	// MembershipChangeInterval is the mean time between membership changes, or 0 for none.
 	MembershipChangeInterval time.Duration

@@ -33,8 +33,8 @@ func (d *Disk) FlipBits(name string, off int64, mask byte) bool {
 	return true
 }
 
-// MakeUnreadable makes the sector that holds offset off unreadable, until it is overwritten. It reports
-// whether the file has that offset.
+// MakeUnreadable makes the sector that holds offset off unreadable, until it is overwritten. It
+// reports whether the file has that offset.
 func (d *Disk) MakeUnreadable(name string, off int64) bool {
 	ino := d.inodeAt(name, off)
 	if ino == nil {
@@ -76,7 +76,9 @@ type misdirection struct {
 }
 
 // RemovedWithDefects reports whether the named file was removed while it had defects.
-func (d *Disk) RemovedWithDefects(name string) bool { return slices.Contains(d.removedDamaged, name) }
+func (d *Disk) RemovedWithDefects(name string) bool {
+	return slices.Contains(d.removedDamaged, name)
+}
 
 // Defects returns the disk's damaged ranges.
 func (d *Disk) Defects() (all []Defect) {

@@ -294,8 +294,8 @@ func (d *Disk) Reads() uint64 { return d.reads }
 // Syncs returns the number of successful file and directory syncs.
 func (d *Disk) Syncs() uint64 { return d.syncs }
 
-// InjectedErrors returns the number of errors injected by Fill, FailSyncs, FailWrites, ErrorRate and
-// FailSite.
+// InjectedErrors returns the number of errors injected by Fill, FailSyncs, FailWrites, ErrorRate
+// and FailSite.
 func (d *Disk) InjectedErrors() uint64 { return d.injectedErrors }
 
 // Fill limits the capacity, leaving free bytes available.

@@ -22,7 +22,8 @@ func TestFaultFree_BeginsAfterTheLastSlowedWork(t *testing.T) {
 		for w.Step(step.at) {
 		}
 		if got := h.FaultFree(); got != step.faultFree {
-			t.Errorf("at %v the host has been fault-free for %v, want %v", step.at, got, step.faultFree)
+			t.Errorf("at %v the host has been fault-free for %v, want %v", step.at, got,
+				step.faultFree)
 		}
 	}
 }

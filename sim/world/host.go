@@ -187,8 +187,8 @@ func (h *Host) SetSlowness(percent int) {
 // Slowness returns the value set by SetSlowness.
 func (h *Host) Slowness() int { return h.slowness }
 
-// SetLaneLatency sets one lane's latency, in percent of normal, and resets that of the other lanes. Lanes are
-// numbered in order of creation. Heal undoes it.
+// SetLaneLatency sets one lane's latency, in percent of normal, and resets that of the other lanes.
+// Lanes are numbered in order of creation. Heal undoes it.
 func (h *Host) SetLaneLatency(lane, percent int) {
 	h.laneSlowness = make([]int, lane+1)
 	h.laneSlowness[lane], h.lastDisturbed = percent, h.w.now
@@ -357,8 +357,8 @@ func (h *Host) Pause() {
 	}
 }
 
-// Suspend suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock and
-// its timers.
+// Suspend suspends the host, like a laptop or VM. Unlike Pause, it also stops the monotonic clock
+// and its timers.
 func (h *Host) Suspend() {
 	h.Pause()
 	if h.paused && h.suspendedAt == 0 {

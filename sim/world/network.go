@@ -305,7 +305,8 @@ func (d *NetworkPort) Send(to port.MemberID, class port.Class, payload []byte) {
 	}
 	if duplicated {
 		h.w.Counts.Repeated++
-		h.w.schedule(h.w.now+int64(n.rng.Duration(l.conditions.MinDelay, l.conditions.DelayTail)), e)
+		h.w.schedule(h.w.now+int64(n.rng.Duration(l.conditions.MinDelay, l.conditions.DelayTail)),
+			e)
 	}
 }
 

@@ -497,7 +497,8 @@ func (it *Iterator) Next() (id uint32, ok bool) {
 	return it.leaf.slots[it.pos-1].id, true
 }
 
-// NextBatch fills ids with those of the next keys, and returns their count, which is 0 only at the end.
+// NextBatch fills ids with those of the next keys, and returns their count, which is 0 only at the
+// end.
 func (it *Iterator) NextBatch(ids []uint32) (n int) {
 	for it.pos == len(it.leaf.slots) {
 		if !it.nextLeaf() {

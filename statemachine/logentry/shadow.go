@@ -36,8 +36,8 @@ const (
 	FollowError
 	// FollowStop stops replication, for the reason in Text.
 	FollowStop
-	// FollowTransition enters the phase To; for Frozen, at Revision. A transition to the current phase
-	// changes nothing, and confirms that this phase is current.
+	// FollowTransition enters the phase To; for Frozen, at Revision. A transition to the current
+	// phase changes nothing, and confirms that this phase is current.
 	FollowTransition
 
 	// FollowPromote starts a promotion, with a deadline as in FollowRenew. An operator requests

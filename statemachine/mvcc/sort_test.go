@@ -37,7 +37,8 @@ func TestRange_SortsValuesWithEqualPrefixes(t *testing.T) {
 	size := 2 * prefixBudget.Get() / count
 	var file memoryFile
 	s := store.New()
-	s.SetExternal(store.External{From: 1, Files: storetest.Files(file.ReadExtent), FilesAllowed: true})
+	s.SetExternal(store.External{From: 1, Files: storetest.Files(file.ReadExtent),
+		FilesAllowed: true})
 	ks := New(s)
 	var values []string
 	for i := range count {

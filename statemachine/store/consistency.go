@@ -5,8 +5,8 @@ import (
 	"maps"
 )
 
-// CheckConsistency compares the store's counters with its blocks and slots. Blocks and files are freed
-// by them. It is meant for the simulator.
+// CheckConsistency compares the store's counters with its blocks and slots. Blocks and files are
+// freed by them. It is meant for the simulator.
 func (s *Store) CheckConsistency() error {
 	type counters struct{ words, events, agingWords int }
 	var have counters

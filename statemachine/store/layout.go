@@ -129,12 +129,12 @@ func (v *Version) long() *longHeader   { return (*longHeader)(unsafe.Pointer(v))
 
 func (v *Version) addr(offset int) unsafe.Pointer { return unsafe.Add(unsafe.Pointer(v), offset) }
 
-// External reports whether the value is external, so that KV lacks it. Store.Whole reads it, and may
-// wait for the disk.
+// External reports whether the value is external, so that KV lacks it. Store.Whole reads it, and
+// may wait for the disk.
 func (v *Version) External() bool { return v.isLong() && v.long().sub&longExternalBit != 0 }
 
-// IsOnlyInline is a cheap test that v is inline and has no older version, as for most first versions.
-// False is inconclusive.
+// IsOnlyInline is a cheap test that v is inline and has no older version, as for most first
+// versions. False is inconclusive.
 func (v *Version) IsOnlyInline() bool { return !v.isLong() }
 
 func (v *Version) isLinked() bool { return v.isLong() && v.long().sub&longLinkedBit != 0 }

@@ -35,7 +35,8 @@ func TestMemory_CountsLoadedDeltas(t *testing.T) {
 			for number := range int64(fullValueInterval) {
 				rev++
 				f := KeyValue{Key: fmt.Append(nil, "key/", key), Create: 1, Mod: rev, Number: number + 1}
-				h := &valueLocation{size: 2000, extent: Extent{File: 1, Bytes: 50, Offset: 50 * rev}}
+				h := &valueLocation{size: 2000,
+					extent: Extent{File: 1, Bytes: 50, Offset: 50 * rev}}
 				if f.Number < fullValueInterval {
 					h.baseMain = rev + 1
 				}

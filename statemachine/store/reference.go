@@ -23,8 +23,8 @@ func (s *Store) AppendNamed(b []byte, c Change, rev int64) (_ []byte, file uint3
 	return b, 0
 }
 
-// ValueCopier copies a key-value to another set of value files. base is the base of its current delta,
-// or nil. isDelta reports whether the copy is a delta too.
+// ValueCopier copies a key-value to another set of value files. base is the base of its current
+// delta, or nil. isDelta reports whether the copy is a delta too.
 type ValueCopier = func(kv, base []byte) (to Extent, isDelta bool, err error)
 
 // AppendCarried is like AppendNamed, but first copies the value, which must be external, to other

@@ -47,8 +47,8 @@ func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
 	return nil
 }
 
-// RepairValue repairs a version that is not InMemory with a copy of its key-value. It returns false if
-// kv's size or checksum differs.
+// RepairValue repairs a version that is not InMemory with a copy of its key-value. It returns false
+// if kv's size or checksum differs.
 func (s *Store) RepairValue(v *Version, kv []byte) bool {
 	handle := v.handle()
 	if len(kv) != int(handle.size) || crc32.Checksum(kv, castagnoli) != handle.crc {

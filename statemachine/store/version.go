@@ -51,8 +51,8 @@ func keyBounds(kv []byte) (from, to int) {
 	return 1 + size, 1 + size + int(n)
 }
 
-// ModRevision returns the version's mod revision, and whether it is a tombstone, which has no create
-// revision.
+// ModRevision returns the version's mod revision, and whether it is a tombstone, which has no
+// create revision.
 func (v *Version) ModRevision() (main int64, tombstone bool) {
 	b := v.KV()
 	_, i := keyBounds(b)

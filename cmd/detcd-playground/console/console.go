@@ -32,7 +32,8 @@ type console struct {
 
 // Install adds the programs to a system. detcdctl's commands also work without its name.
 func Install(system *shell.System, session *playground.Session) {
-	c := &console{session: session, aliases: map[string]string{}, preferredEndpoint: map[string]int{}}
+	c := &console{session: session, aliases: map[string]string{},
+		preferredEndpoint: map[string]int{}}
 	maps.Copy(system.Commands, map[string]shell.Command{
 		"detcdctl": c.detcdctl, "etcdctl": c.detcdctl, "detcdutl": c.detcdutl, "etcdutl": c.detcdutl,
 		"detcd": c.detcd, "rm": c.remove, "fault": c.fault, "mend": c.mend, "boot": c.boot, "help": help,
@@ -68,7 +69,8 @@ Shell:
 
 func help(p *shell.Process, _ []string) error {
 	names := slices.Sorted(maps.Keys(commands))
-	_, err := fmt.Fprintf(p.Stdout, helpText, wrapList(names, 3), wrapList(playground.ManualFaults(), 5))
+	_, err := fmt.Fprintf(p.Stdout, helpText, wrapList(names, 3),
+		wrapList(playground.ManualFaults(), 5))
 	return err
 }
 

@@ -34,7 +34,8 @@ func Begin(a Address, stopAt uint64) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Run{session: session, system: shell.NewSystem(session), terminals: map[string]*shell.Terminal{}}
+	r := &Run{session: session, system: shell.NewSystem(session),
+		terminals: map[string]*shell.Terminal{}}
 	if err := r.Add(a.Plan); err != nil {
 		return nil, err
 	}

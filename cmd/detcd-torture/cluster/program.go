@@ -19,7 +19,8 @@ type Program struct {
 	Path string
 	// Detcd is set if it has detcd's flags, calls and guarantees.
 	Detcd bool
-	// SupportsBackup is set if it supports continuous backup (--backup-to), unlike early builds of detcd.
+	// SupportsBackup is set if it supports continuous backup (--backup-to), unlike early builds of
+	// detcd.
 	SupportsBackup bool
 	// Race is set if it was built with the race detector, which multiplies its memory.
 	Race bool

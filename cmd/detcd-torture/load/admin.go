@@ -38,7 +38,8 @@ func startAdmin(p *Phase) {
 	p.spawn(p.Root, 5*time.Second, func(ctx context.Context, c *client) error {
 		defer c.disconnect() // the next step picks another protocol
 		var err error
-		if c.FaultFree && c.conn.Kind >= protocol.Gzip { // these protocols take minutes on a busy machine
+		if c.FaultFree &&
+			c.conn.Kind >= protocol.Gzip { // these protocols take minutes on a busy machine
 			address := c.conn.Address
 			c.disconnect()
 			c.conn, err = c.Dial(address)

@@ -138,7 +138,8 @@ func startCompactor(p *Phase) {
 	var previous int64
 	p.spawn(p.Root, 2*time.Second, func(ctx context.Context, c *client) error {
 		// On a slow server, an informer's lists may take longer than the compaction interval.
-		if _, informerServed := p.served.Load(servedInformer); p.FaultFree && p.Kube && !informerServed {
+		if _, informerServed := p.served.Load(servedInformer); p.FaultFree && p.Kube &&
+			!informerServed {
 			return nil
 		}
 		current, err := Revision(ctx, c.conn)

@@ -139,8 +139,9 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.log = append(j.log, linearizability.Applied{Index: uint64(revision), PrevRevision: revision - 1,
-		Request: &pb.InternalRaftRequest{Txn: abbreviateValues(proto.CloneOf(w.pending))}})
+	j.log = append(j.log,
+		linearizability.Applied{Index: uint64(revision), PrevRevision: revision - 1,
+			Request: &pb.InternalRaftRequest{Txn: abbreviateValues(proto.CloneOf(w.pending))}})
 	j.head.Store(max(j.head.Load(), revision))
 	w.pending = nil
 	w.written = w.written + 1

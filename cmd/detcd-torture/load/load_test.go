@@ -65,7 +65,8 @@ func TestPhase_PassesAtASoundMember(t *testing.T) {
 	for name, world := range map[string]func(*testing.T) *World{
 		"by all ways": func(t *testing.T) *World {
 			return newWorld(startMember(t),
-				protocol.Etcd, protocol.Plain, protocol.Odd, protocol.Gzip, protocol.JSON, protocol.WebSocket)
+				protocol.Etcd, protocol.Plain, protocol.Odd, protocol.Gzip, protocol.JSON,
+				protocol.WebSocket)
 		},
 		"through an honest proxy": func(t *testing.T) *World {
 			return newWorld(startLiar(t, func(proto.Message) bool { return false }).address,
@@ -215,7 +216,8 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 	put := &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}
 	request := &pb.InternalRaftRequest{Put: put}
 	log := []linearizability.Applied{ // revision 8 is of some other client
-		{Index: 7, PrevRevision: 6, Request: request}, {Index: 9, PrevRevision: 8, Request: request}}
+		{Index: 7, PrevRevision: 6, Request: request},
+		{Index: 9, PrevRevision: 8, Request: request}}
 	event := func(revision, version int64, value string) *mvccpb.Event {
 		return &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: put.Key, Value: []byte(value),
 			CreateRevision: 7, ModRevision: revision, Version: version}}
@@ -227,7 +229,8 @@ func TestWatchers_FailByEachLie(t *testing.T) {
 			Request: &pb.WatchCreateRequest{Key: put.Key, WatchId: 1}}
 		tell := func(revision int64, m *pb.WatchResponse) {
 			m.WatchId, m.Header = 1, &pb.ResponseHeader{Revision: revision}
-			r.Responses = append(r.Responses, watches.Received{Stamp: uint64(revision), Response: m})
+			r.Responses = append(r.Responses,
+				watches.Received{Stamp: uint64(revision), Response: m})
 		}
 		tell(6, &pb.WatchResponse{Created: true})
 		for _, e := range events {

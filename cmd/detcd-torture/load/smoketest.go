@@ -61,8 +61,8 @@ func (w *World) CompactAll(ctx context.Context, conn *protocol.Conn) error {
 	return err
 }
 
-// SmokeTest is a smoke test without retries: puts, a large list, a watch from an old revision, and a
-// snapshot. No compaction may run meanwhile.
+// SmokeTest is a smoke test without retries: puts, a large list, a watch from an old revision, and
+// a snapshot. No compaction may run meanwhile.
 func SmokeTest(ctx context.Context, conn *protocol.Conn) error {
 	const prefix, keys, size = "polite/", 40, 100_000
 	ctx, cancel := context.WithTimeout(ctx, OpTimeout)

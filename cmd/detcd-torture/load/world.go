@@ -69,7 +69,8 @@ func (w *World) timestamp() uint64 {
 
 // Dial connects to a member as root.
 func (w *World) Dial(address string) (*protocol.Conn, error) {
-	return protocol.Dial(protocol.Plain, protocol.Target{Address: address, TLS: w.TLS, Login: w.Root})
+	return protocol.Dial(protocol.Plain,
+		protocol.Target{Address: address, TLS: w.TLS, Login: w.Root})
 }
 
 // Compact records and sends a compaction. All compactions must use it, so that canceled watches can
@@ -85,8 +86,8 @@ func (w *World) Compact(ctx context.Context, conn *protocol.Conn, r *pb.Compacti
 
 // Plan selects the clients of a phase. Registers and the journal always run.
 type Plan struct {
-	// FaultFree is set if there are no faults. Clients then use long timeouts, and avoid unusually large
-	// responses.
+	// FaultFree is set if there are no faults. Clients then use long timeouts, and avoid unusually
+	// large responses.
 	FaultFree   bool
 	Misbehavior Misbehavior
 	// RateFactor multiplies the rate of the steady updates; 0 means 1.

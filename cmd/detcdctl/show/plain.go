@@ -20,8 +20,8 @@ func Plain(text string) string {
 	return strconv.Quote(text)
 }
 
-// EscapeLines escapes multi-line text, such as an error, so that it cannot move the cursor or control
-// the terminal.
+// EscapeLines escapes multi-line text, such as an error, so that it cannot move the cursor or
+// control the terminal.
 func EscapeLines(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, isUnsafe) {
 		return text

@@ -62,7 +62,8 @@ func TestPlain(t *testing.T) {
 			t.Errorf("%q is shown as %s, want %s", text, got, want)
 		}
 	}
-	if got := EscapeLines("one\ntwo\t\x1b[2J\rthree\xff"); got != "one\ntwo\t\\x1b[2J\\rthree\\xff" {
+	if got := EscapeLines(
+		"one\ntwo\t\x1b[2J\rthree\xff"); got != "one\ntwo\t\\x1b[2J\\rthree\\xff" {
 		t.Errorf("an error is shown as %q", got)
 	}
 }

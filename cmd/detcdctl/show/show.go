@@ -30,8 +30,8 @@ type ErrFormat struct{ Format string }
 
 func (e ErrFormat) Error() string { return e.Format + " not supported as output format" }
 
-// Printable is a printable response, with a renderer per format. A nil field is an unsupported format.
-// etcdctl has the same gaps, but also lacks protobuf for leases.
+// Printable is a printable response, with a renderer per format. A nil field is an unsupported
+// format. etcdctl has the same gaps, but also lacks protobuf for leases.
 type Printable struct {
 	message proto.Message // protobuf, and json unless value is set
 	value   any           // json

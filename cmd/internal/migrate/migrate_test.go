@@ -12,7 +12,8 @@ func TestCompare_MatchesPortsByWhoCanReachThem(t *testing.T) {
 	plain := func(address string, accepted bool) ProbeResult {
 		return ProbeResult{Peer, address, plainHTTP, accepted}
 	}
-	etcd := ProbeResults{All: []ProbeResult{plain("127.0.0.1:2380", true), plain("10.0.0.1:2380", false)}}
+	etcd := ProbeResults{All: []ProbeResult{plain("127.0.0.1:2380", true),
+		plain("10.0.0.1:2380", false)}}
 	for _, c := range []struct {
 		detcd            ProbeResult
 		opened, warnings int

@@ -31,8 +31,8 @@ type Process struct {
 	State  *os.ProcessState
 }
 
-// Start starts a command with KillOnParentExit, and appends its output to the file log. cmd.Env defaults
-// to Environ.
+// Start starts a command with KillOnParentExit, and appends its output to the file log. cmd.Env
+// defaults to Environ.
 func Start(cmd *exec.Cmd, log string) (*Process, error) {
 	out, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// KillOnParentExit makes Linux kill a command's process when the test process exits for any reason. Call
-// it before starting the command. On other systems the test must kill it.
+// KillOnParentExit makes Linux kill a command's process when the test process exits for any reason.
+// Call it before starting the command. On other systems the test must kill it.
 //
 // Linux tracks the thread that started the process. So a goroutine that has locked its thread must
 // not exit before the tests do.

@@ -27,8 +27,9 @@ const (
 
 var exclusions = []exclusion{toolsOnly, generated, oldFormat, assertion}
 
-// linkedFunctions returns the module's functions in an executable, as "node/storage/wal.Log.Append". It
-// reads the runtime's table of names, which unlike the symbol table includes inlined functions.
+// linkedFunctions returns the module's functions in an executable, as
+// "node/storage/wal.Log.Append". It reads the runtime's table of names, which unlike the symbol
+// table includes inlined functions.
 func linkedFunctions(executable []byte) map[string]bool {
 	linked := map[string]bool{}
 	plain := strings.NewReplacer("(*", "", ")", "")

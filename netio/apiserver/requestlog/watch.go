@@ -28,7 +28,8 @@ func (c *Call) requestWatch(r *pb.WatchCreateRequest, bytes int64) {
 	c.watches.requested = append(c.watches.requested, w)
 }
 
-// SentWatch records the responses that one serve.Transport.SendWatchResponses took, and their encoded size.
+// SentWatch records the responses that one serve.Transport.SendWatchResponses took, and their
+// encoded size.
 func (c *Call) SentWatch(responses []watch.Response, bytes int64) {
 	if c.watches == nil {
 		return

@@ -41,7 +41,8 @@ func TestWebsocket_OtherRoutes(t *testing.T) {
 		}
 	}
 	apitest.SendText(t, keepAlive, `{"ID":100}`)
-	if got := apitest.ReceiveText(t, keepAlive); !strings.Contains(got, `"grpc_code":5,"http_code":404`) {
+	if got := apitest.ReceiveText(t, keepAlive); !strings.Contains(got,
+		`"grpc_code":5,"http_code":404`) {
 		t.Errorf("keep-alive of no lease: %s", got)
 	}
 	apitest.Closes(t, keepAlive)

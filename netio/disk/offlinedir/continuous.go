@@ -8,8 +8,8 @@ import (
 	"github.com/detcd/detcd/statemachine"
 )
 
-// RestoreContinuous is RestoreBackup for a point in time of a continuous backup. It also returns the
-// point in the old cluster that was restored.
+// RestoreContinuous is RestoreBackup for a point in time of a continuous backup. It also returns
+// the point in the old cluster that was restored.
 func RestoreContinuous(opts RestoreOptions, from *offline.BucketReader,
 	moment offline.RecoveryTarget) (result RestoreResult, point archive.Point, err error) {
 	opts.State = func(beginning offline.RestoreHooks) (machine *statemachine.Machine, err error) {
@@ -20,8 +20,8 @@ func RestoreContinuous(opts RestoreOptions, from *offline.BucketReader,
 	return result, point, err
 }
 
-// VerifyContinuous reads all objects of a backup series, as offline.BucketReader.Verify does. Values that
-// exceed the memory budget spill to the temporary directory.
+// VerifyContinuous reads all objects of a backup series, as offline.BucketReader.Verify does.
+// Values that exceed the memory budget spill to the temporary directory.
 func VerifyContinuous(s *offline.BucketReader) (offline.Replayed, error) {
 	return s.Verify(toolResources(os.TempDir()))
 }

@@ -36,9 +36,9 @@ type PointInTimeOptions struct {
 	Logger   *zap.Logger
 }
 
-// RecoverToPoint performs point-in-time recovery: it creates a data directory with a cluster's earlier
-// state. That starts a new cluster, whose only voter is the source member. The source directory is
-// not changed.
+// RecoverToPoint performs point-in-time recovery: it creates a data directory with a cluster's
+// earlier state. That starts a new cluster, whose only voter is the source member. The source
+// directory is not changed.
 func RecoverToPoint(opts PointInTimeOptions) (result offline.Recovered, err error) {
 	log, snapshots, walErr := disk.Peek(opts.From, opts.FromWALDir)
 	if walErr != nil {

@@ -75,7 +75,8 @@ func RestoreBackup(opts RestoreOptions) (result RestoreResult, err error) {
 		newWAL = filepath.Join(newWAL, datadir.LogName)
 	}
 	created := err != nil
-	dir, err := disk.OpenDir(opts.DataDir, disk.DirOptions{WALDir: opts.WALDir, IgnoreFormerMember: true})
+	dir, err := disk.OpenDir(opts.DataDir,
+		disk.DirOptions{WALDir: opts.WALDir, IgnoreFormerMember: true})
 	if err != nil {
 		return result, err
 	}

@@ -111,7 +111,8 @@ func TestObserver_ExplainsElections(t *testing.T) {
 			[]core.RaftState{follows(0, 2), follows(2, 2), follows(0, 3), leads}},
 	} {
 		l := NewList()
-		o := l.Observer(1, &config.Member{PreVote: true, ElectionTimeout: time.Hour}, core.NopObserver{})
+		o := l.Observer(1, &config.Member{PreVote: true, ElectionTimeout: time.Hour},
+			core.NopObserver{})
 		o.RoleChanged(follows(2, 2))
 		logOf(l).Log(port.Info, c.logged)
 		for _, s := range c.next {

@@ -32,8 +32,8 @@ type Member struct {
 	Quota          int64     // bytes
 	Log, Snapshots port.Disk // the WAL and the snapshot files
 	Peers          func() []transport.PeerStatus
-	// FilesMissing returns an error while the member rejects writes because its files are out of place
-	// (disk.ErrFilesMissing).
+	// FilesMissing returns an error while the member rejects writes because its files are out of
+	// place (disk.ErrFilesMissing).
 	FilesMissing func() error
 	// Certificates returns the certificate expiry of the ports "peer" and "client", if they use
 	// TLS.

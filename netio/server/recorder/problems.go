@@ -229,14 +229,15 @@ var healthAdvice = map[health.Cause]string{
 	node.ReadStalled: "Check the disks of the data directory and the WAL, and competing I/O.",
 }
 
-// checkHealth reports the member's health, unless "No leader" already covers it. Package clusterhealth
-// parses the cause from the text.
+// checkHealth reports the member's health, unless "No leader" already covers it. Package
+// clusterhealth parses the cause from the text.
 func (d *diagnosis) checkHealth() {
 	cause := d.status.Health.Cause
 	if cause == node.Healthy || cause == node.NoQuorum && d.leaderless() {
 		return
 	}
-	d.addUrgent(healthAdvice[cause], clusterhealth.UnhealthyPrefix+"%s): %s.", cause, cause.Description())
+	d.addUrgent(healthAdvice[cause], clusterhealth.UnhealthyPrefix+"%s): %s.", cause,
+		cause.Description())
 }
 
 func (d *diagnosis) memberName(id uint64) string {

@@ -18,7 +18,8 @@ type Recorder interface {
 	PeerNumbers() []*inspectpb.Numbers
 	// Verdict sums up the cluster's health, from a response that has Others.
 	Verdict(*inspectpb.ActivityResponse) *inspectpb.Verdict
-	// AddEvents adds the member's events to a response, and those of the others if withOthers is set.
+	// AddEvents adds the member's events to a response, and those of the others if withOthers is
+	// set.
 	AddEvents(a *inspectpb.ActivityResponse, withOthers bool)
 	// Report returns the response to Inspect.Report.
 	Report() *inspectpb.ReportResponse

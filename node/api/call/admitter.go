@@ -99,9 +99,9 @@ type Local interface {
 // simulated client. A call is a Unary (Pending), a Stream (Open), or a function that waits for
 // other clients, such as Lock. admission.go lists the checks in order.
 //
-// A call is finally authorized (Unary.Authorize) by the state that it changes or reads. For a write, that
-// is the state at its log index (statemachine/access.go). An admitted call can still be refused: by
-// the member if too many requests are pending, and on apply during an alarm.
+// A call is finally authorized (Unary.Authorize) by the state that it changes or reads. For a
+// write, that is the state at its log index (statemachine/access.go). An admitted call can still be
+// refused: by the member if too many requests are pending, and on apply during an alarm.
 //
 // An Admitter must not be modified once it is in use.
 type Admitter struct {
@@ -231,10 +231,12 @@ func (g *Admitter) authenticate(caller *Caller, member Local, caughtUp bool) err
 	return nil
 }
 
-// Preauthenticate authenticates a call before it starts on the event loop, which has no time to verify
-// signatures. Admission later uses the result. If behind is true, the member must catch up by a
-// linearizable read, and Preauthenticate be called again with caughtUp set.
-func (g *Admitter) Preauthenticate(caller Caller, member Local, caughtUp bool) (_ Caller, behind bool) {
+// Preauthenticate authenticates a call before it starts on the event loop, which has no time to
+// verify signatures. Admission later uses the result. If behind is true, the member must catch up
+// by a linearizable read, and Preauthenticate be called again with caughtUp set.
+func (g *Admitter) Preauthenticate(
+	caller Caller, member Local, caughtUp bool,
+) (_ Caller, behind bool) {
 	err := g.authenticate(&caller, member, caughtUp)
 	if errors.Is(err, ErrBehind) {
 		return caller, true
@@ -343,7 +345,8 @@ type Stream struct {
 // Open admits a stream. It returns the caller for the stream's requests.
 func (g *Admitter) Open(caller Caller, member Local, s *Stream) (Caller, error) {
 	memberStatus := member.Status()
-	if _, err := g.checkMember(caller, &memberStatus, s.Method, scopeData, s.ServedByLearners); err != nil {
+	if _, err := g.checkMember(caller, &memberStatus, s.Method, scopeData,
+		s.ServedByLearners); err != nil {
 		return caller, err
 	}
 	if s.Anonymous {
@@ -360,8 +363,8 @@ var (
 	ErrClientDeadline = errors.New("the client's deadline was exceeded")
 )
 
-// CancellationError converts ErrClientGone and ErrClientDeadline to gRPC errors, and returns other errors
-// unchanged. For a proposal, whose outcome is unknown, etcd has special errors.
+// CancellationError converts ErrClientGone and ErrClientDeadline to gRPC errors, and returns other
+// errors unchanged. For a proposal, whose outcome is unknown, etcd has special errors.
 func CancellationError(err error, kind Kind) error {
 	if kind == ChangeMembers {
 		kind = Propose

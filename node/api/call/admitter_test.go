@@ -285,7 +285,8 @@ func TestAdmitter_AForeignTokenCountsNothing(t *testing.T) {
 	if err := ask(); !errors.Is(err, errStranger) {
 		t.Errorf("while it is on: %v", err)
 	}
-	if who, behind := g.Preauthenticate(call.Caller{Token: "of another"}, c.members[0], false); !behind {
+	if who, behind := g.Preauthenticate(call.Caller{Token: "of another"}, c.members[0],
+		false); !behind {
 		t.Errorf("%+v is known, before the member has caught up", who)
 	}
 }

@@ -81,7 +81,8 @@ var Authenticate = Unary[*pb.AuthenticateRequest, *pb.AuthenticateResponse]{
 			return nil
 		}
 		isCached := func(secrets Secrets) bool { return secrets.IsCached(hash, r.GetPassword()) }
-		return Step{Need: Need{Kind: Work}, Precheck: readHash, Prepare: check, PrepareIsCheap: isCached}, nil
+		return Step{Need: Need{Kind: Work}, Precheck: readHash, Prepare: check,
+			PrepareIsCheap: isCached}, nil
 	},
 	Finish: func(r *pb.AuthenticateRequest, o Outcome) (*pb.AuthenticateResponse, error) {
 		// The password may have changed meanwhile. If not, this check hits the cache.

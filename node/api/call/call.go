@@ -33,8 +33,8 @@ type Limits struct {
 	// membership changes that risk quorum loss (etcd's --strict-reconfig-check).
 	MaxLearners    int
 	StrictReconfig bool
-	// LargeResponseBytes is the size from which a range response stays compressed until it is sent, 1 MiB
-	// if 0.
+	// LargeResponseBytes is the size from which a range response stays compressed until it is sent,
+	// 1 MiB if 0.
 	LargeResponseBytes int
 	// LongWorkBytes is the size in bytes from which work needs a permit, 256 KiB if 0.
 	LongWorkBytes int64
@@ -55,8 +55,8 @@ type Step struct {
 	View bool
 	// WithLeaseEnds, with Linearize, also requests the lease deadlines that the member knows.
 	WithLeaseEnds bool
-	// AuthorizeEarly requests early authorization: by a linearized view, before routing. It is for routes
-	// that yield no view, and for an expensive Prepare.
+	// AuthorizeEarly requests early authorization: by a linearized view, before routing. It is for
+	// routes that yield no view, and for an expensive Prepare.
 	AuthorizeEarly bool
 	// Precheck, unless nil, inspects a linearized view before routing, and may refuse the call. It
 	// must not keep the view.
@@ -82,10 +82,11 @@ type Outcome struct {
 	Applied core.Applied // with Propose
 	// Revision, with Renew and TimeToLive, is the newest view's revision before the request to the
 	// leader. The header uses it, so it is never later than when the lease was seen alive.
-	Revision    int64
-	Lease       lease.TTL        // with TimeToLive; Renew sets only Granted, 0 for an unknown lease
-	LeaseEnds   []lease.Deadline // with Step.WithLeaseEnds: Replica.LeaseDeadlines, read after the view
-	Status      node.Status      // the member's when it responds; zero if admission failed
+	Revision int64
+	Lease    lease.TTL // with TimeToLive; Renew sets only Granted, 0 for an unknown lease
+	// with Step.WithLeaseEnds: Replica.LeaseDeadlines, read after the view
+	LeaseEnds   []lease.Deadline
+	Status      node.Status // the member's when it responds; zero if admission failed
 	Limits      Limits
 	Tokens      Tokens
 	Secrets     Secrets
@@ -99,22 +100,23 @@ type Outcome struct {
 type Unary[Req, Resp any] struct {
 	// Method is the full gRPC method name.
 	Method string
-	// ServedByLearners reports whether learners serve a request, as in etcd. If nil, they refuse all.
+	// ServedByLearners reports whether learners serve a request, as in etcd. If nil, they refuse
+	// all.
 	ServedByLearners func(r Req) bool
 	// Anonymous skips authentication: the caller's token is ignored.
 	Anonymous bool
-	// HasPriority reports whether a request has priority: it repairs an overloaded or full cluster, or
-	// queries its health. If nil, none has.
+	// HasPriority reports whether a request has priority: it repairs an overloaded or full cluster,
+	// or queries its health. If nil, none has.
 	HasPriority func(r Req) bool
 	// Begin validates the request, and chooses its route. It returns API errors (rpctypes), after
 	// which the call has had no effect.
 	Begin func(l Limits, r Req) (Step, error)
-	// EstimateCost estimates the request's cost: the bytes that it reads from v. That decides its Effort.
-	// It must be cheap. 0 means a few bytes in memory, which is Inline. If EstimateCost is nil, a
-	// read's effort is Offloaded.
+	// EstimateCost estimates the request's cost: the bytes that it reads from v. That decides its
+	// Effort. It must be cheap. 0 means a few bytes in memory, which is Inline. If EstimateCost is
+	// nil, a read's effort is Offloaded.
 	EstimateCost func(r Req, v *statemachine.View) int64
-	// Authorize authorizes the call by the view that it reads. If nil, the call is authorized on apply,
-	// or needs no permission.
+	// Authorize authorizes the call by the view that it reads. If nil, the call is authorized on
+	// apply, or needs no permission.
 	Authorize func(a statemachine.Access, r Req) error
 	// Finish builds the response and its header. It may take time proportional to the size.
 	Finish func(r Req, o Outcome) (Resp, error)

@@ -126,8 +126,8 @@ func (o *Outcome) continueFunc(timeout time.Duration) inspect.ContinueFunc {
 	return o.pace.ContinueFunc(timeout)
 }
 
-// startPacer makes the call's reads poll its Pace, each time they have done Limits.LongWorkBytes. That
-// includes reads that are not Long, as the estimate ignores deleted keys and past revisions.
+// startPacer makes the call's reads poll its Pace, each time they have done Limits.LongWorkBytes.
+// That includes reads that are not Long, as the estimate ignores deleted keys and past revisions.
 func (p *Pending[Req, Resp]) startPacer() {
 	if p.caller.Pace != nil {
 		p.pacer.Poller = p.caller.Pace

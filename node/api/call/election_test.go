@@ -349,7 +349,8 @@ func (damagedFiles) ReadExtent(store.Extent, int, func() ([]byte, error)) ([]byt
 func TestElection_NeedsNoValuesToQueueUp(t *testing.T) {
 	c := newCluster(t, 1)
 	m := c.members[0]
-	m.machine.SetExternal(store.External{From: 1, Files: storetest.Files(damagedFiles{}.ReadExtent)})
+	m.machine.SetExternal(store.External{From: 1,
+		Files: storetest.Files(damagedFiles{}.ReadExtent)})
 	c.grant(1, 60)
 	c.grant(2, 60)
 	answers := func(lease int64) *string {

@@ -40,8 +40,8 @@ var Hash = Unary[*pb.HashRequest, *pb.HashResponse]{
 // HashKV returns etcd's hash of the revision history up to a revision, 0 for the member's newest
 // (Maintenance.HashKV). It is equal on members with the same history and compacted revision,
 // including stock etcd. Like etcd, the member remembers the hashes from before the last ten
-// compactions (node.CompactionHash). For other revisions Finish scans the whole store, so run it outside
-// the event loop.
+// compactions (node.CompactionHash). For other revisions Finish scans the whole store, so run it
+// outside the event loop.
 var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 	Method:    pb.Maintenance_HashKV_FullMethodName,
 	scope:     adminScope[*pb.HashKVRequest],
@@ -54,7 +54,8 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 				Header: newHeader(o.Status, o.View.Revision()), Hash: p.Hash, CompactRevision: p.Compacted, HashRevision: rev,
 			}, nil
 		}
-		if rev > 0 && rev == o.Status.UnhashedRevision { // etcd's value covers versions that are gone
+		if rev > 0 &&
+			rev == o.Status.UnhashedRevision { // etcd's value covers versions that are gone
 			return nil, rpctypes.ErrGRPCCompacted
 		}
 		hash, compacted, err := o.paced().HashKV(rev)
@@ -73,8 +74,9 @@ var HashKV = Unary[*pb.HashKVRequest, *pb.HashKVResponse]{
 // MoveLeader transfers leadership (Maintenance.MoveLeader). Only the leader serves it. As in etcd,
 // the response has no header.
 var MoveLeader = Unary[*pb.MoveLeaderRequest, *pb.MoveLeaderResponse]{
-	Method: pb.Maintenance_MoveLeader_FullMethodName, HasPriority: alwaysPriority[*pb.MoveLeaderRequest],
-	scope: adminScope[*pb.MoveLeaderRequest],
+	Method:      pb.Maintenance_MoveLeader_FullMethodName,
+	HasPriority: alwaysPriority[*pb.MoveLeaderRequest],
+	scope:       adminScope[*pb.MoveLeaderRequest],
 	Begin: func(_ Limits, r *pb.MoveLeaderRequest) (Step, error) {
 		return Step{Need: Need{Kind: TransferLeadership, Member: port.MemberID(r.GetTargetID())}, AuthorizeEarly: true}, nil
 	},
@@ -89,13 +91,14 @@ var errDiskStalled = status.Error(codes.Unavailable, "detcd: disk writes on this
 	"see its server log")
 
 // Defragment makes the member release unused disk space and memory (Maintenance.Defragment). It
-// responds at once, as nothing is fragmented: see node.Member.ReleaseSpace. As in etcd, the response has no
-// header.
+// responds at once, as nothing is fragmented: see node.Member.ReleaseSpace. As in etcd, the
+// response has no header.
 var Defragment = Unary[*pb.DefragmentRequest, *pb.DefragmentResponse]{
-	Method: pb.Maintenance_Defragment_FullMethodName, HasPriority: alwaysPriority[*pb.DefragmentRequest],
-	scope:     adminScope[*pb.DefragmentRequest],
-	Begin:     func(Limits, *pb.DefragmentRequest) (Step, error) { return Step{Need: Need{Kind: ReleaseSpace}}, nil },
-	Authorize: requireAdmin[*pb.DefragmentRequest],
+	Method:      pb.Maintenance_Defragment_FullMethodName,
+	HasPriority: alwaysPriority[*pb.DefragmentRequest],
+	scope:       adminScope[*pb.DefragmentRequest],
+	Begin:       func(Limits, *pb.DefragmentRequest) (Step, error) { return Step{Need: Need{Kind: ReleaseSpace}}, nil },
+	Authorize:   requireAdmin[*pb.DefragmentRequest],
 	Finish: func(_ *pb.DefragmentRequest, o Outcome) (*pb.DefragmentResponse, error) {
 		if o.Status.Stalled {
 			return nil, errDiskStalled

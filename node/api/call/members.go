@@ -13,8 +13,9 @@ import (
 
 // MemberList lists the cluster's members (Cluster.MemberList).
 var MemberList = Unary[*pb.MemberListRequest, *pb.MemberListResponse]{
-	Method: pb.Cluster_MemberList_FullMethodName, HasPriority: alwaysPriority[*pb.MemberListRequest],
-	scope: statusScope[*pb.MemberListRequest],
+	Method:      pb.Cluster_MemberList_FullMethodName,
+	HasPriority: alwaysPriority[*pb.MemberListRequest],
+	scope:       statusScope[*pb.MemberListRequest],
 	Begin: func(_ Limits, r *pb.MemberListRequest) (Step, error) {
 		return Step{Need: Need{Kind: readKind(!r.GetLinearizable())}}, nil
 	},
@@ -53,8 +54,9 @@ var MemberAdd = Unary[*pb.MemberAddRequest, *pb.MemberAddResponse]{
 
 // MemberRemove removes a member permanently (Cluster.MemberRemove).
 var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
-	Method: pb.Cluster_MemberRemove_FullMethodName, HasPriority: alwaysPriority[*pb.MemberRemoveRequest],
-	scope: adminScope[*pb.MemberRemoveRequest],
+	Method:      pb.Cluster_MemberRemove_FullMethodName,
+	HasPriority: alwaysPriority[*pb.MemberRemoveRequest],
+	scope:       adminScope[*pb.MemberRemoveRequest],
 	Begin: func(_ Limits, r *pb.MemberRemoveRequest) (Step, error) {
 		return proposeMemberChange(logentry.MemberChange{Kind: logentry.Remove, Member: logentry.MemberInfo{ID: r.GetID()}})
 	},
@@ -68,8 +70,9 @@ var MemberRemove = Unary[*pb.MemberRemoveRequest, *pb.MemberRemoveResponse]{
 // MemberUpdate changes only a member's peer URLs (Cluster.MemberUpdate). It validates them; etcd
 // accepts any text, which leaves the member unreachable.
 var MemberUpdate = Unary[*pb.MemberUpdateRequest, *pb.MemberUpdateResponse]{
-	Method: pb.Cluster_MemberUpdate_FullMethodName, HasPriority: alwaysPriority[*pb.MemberUpdateRequest],
-	scope: adminScope[*pb.MemberUpdateRequest],
+	Method:      pb.Cluster_MemberUpdate_FullMethodName,
+	HasPriority: alwaysPriority[*pb.MemberUpdateRequest],
+	scope:       adminScope[*pb.MemberUpdateRequest],
 	Begin: func(_ Limits, r *pb.MemberUpdateRequest) (Step, error) {
 		urls, err := parsePeerURLs(r.GetPeerURLs())
 		if err != nil {

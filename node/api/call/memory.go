@@ -34,11 +34,12 @@ var ErrStreamMemory = status.Error(codes.Unavailable, "detcd: this member has no
 
 // Thresholds of the gRPC encoding of key-values, which determines a response's memory.
 const (
-	// ZeroCopyThreshold is the zero-copy threshold. If the key-values of a response have at least this
-	// mean size, they are sent without a copy. Copying smaller ones is cheaper than tracking them.
+	// ZeroCopyThreshold is the zero-copy threshold. If the key-values of a response have at least
+	// this mean size, they are sent without a copy. Copying smaller ones is cheaper than tracking
+	// them.
 	ZeroCopyThreshold = 512
-	// ChunkedThreshold is the incremental encoding threshold. A range response of at least this size
-	// whose key-values are copied is encoded while it is sent, in pieces of about ChunkBytes.
+	// ChunkedThreshold is the incremental encoding threshold. A range response of at least this
+	// size whose key-values are copied is encoded while it is sent, in pieces of about ChunkBytes.
 	ChunkedThreshold, ChunkBytes = 4 << 20, 128 << 10
 	// sharedOverheadBytes is the cost of tracking one key-value that is sent without a copy.
 	sharedOverheadBytes = 88

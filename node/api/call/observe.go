@@ -30,8 +30,8 @@ type observer struct {
 	finished bool
 }
 
-// LeaderChange is an observed leader change. It omits the leader's value, which may need a disk read
-// that the event loop must not wait for.
+// LeaderChange is an observed leader change. It omits the leader's value, which may need a disk
+// read that the event loop must not wait for.
 type LeaderChange struct {
 	Header *pb.ResponseHeader
 	key    *mvccpb.KeyValue

@@ -240,9 +240,10 @@ func (p *Pending[Req, Resp]) route(alarm *pb.InternalRaftRequest) {
 		p.raisingAlarm = alarm != nil
 		if p.raisingAlarm {
 			p.priority = true
-			p.admitter.warn("space quota exceeded; raising the NOSPACE alarm. New data is rejected "+
-				"until a compaction frees space, which also clears the alarm; or raise "+
-				"--quota-backend-bytes", "quota", p.admitter.Limits.QuotaBytes)
+			p.admitter.warn(
+				"space quota exceeded; raising the NOSPACE alarm. New data is rejected "+
+					"until a compaction frees space, which also clears the alarm; or raise "+
+					"--quota-backend-bytes", "quota", p.admitter.Limits.QuotaBytes)
 			p.need.Request = alarm
 		}
 	case ChangeMembers:
@@ -347,7 +348,8 @@ func (p *Pending[Req, Resp]) awaitValue() {
 // authorizeResponse authorizes the call by the view that it reads, or else by the newest local
 // view.
 func (p *Pending[Req, Resp]) authorizeResponse() error {
-	if p.method.Authorize == nil || p.step.AuthorizeEarly || p.step.Kind == Renew || p.step.Kind == Propose {
+	if p.method.Authorize == nil || p.step.AuthorizeEarly || p.step.Kind == Renew ||
+		p.step.Kind == Propose {
 		return nil
 	}
 	v := p.outcome.View
@@ -387,7 +389,8 @@ func (p *Pending[Req, Resp]) Response() (Resp, *Outcome, error) {
 // Unpin releases the view of a read that must wait before its Work, perhaps indefinitely. The read
 // then uses the newest view, which also has all acknowledged writes.
 func (p *Pending[Req, Resp]) Unpin() {
-	if p.outcome.View != nil && (p.step.Kind == Linearize && !p.step.WithLeaseEnds || p.step.Kind == Work) {
+	if p.outcome.View != nil &&
+		(p.step.Kind == Linearize && !p.step.WithLeaseEnds || p.step.Kind == Work) {
 		p.unpinned = true
 		p.Release()
 	}

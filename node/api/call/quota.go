@@ -34,7 +34,8 @@ var (
 // If the quota is exceeded, it returns a NOSPACE alarm to propose instead of the request. The
 // cluster then stores nothing new until space is freed and the alarm is cleared, by the member
 // (core.Config.AlarmQuota) or an operator. Exempt requests are still proposed, and finally checked
-// on apply (statemachine/nospacereserve.go). Others are refused here, as they would take space in the log.
+// on apply (statemachine/nospacereserve.go). Others are refused here, as they would take space in
+// the log.
 //
 // The caller must be authorized first, or any client could raise the alarm.
 func (p *Pending[Req, Resp]) checkQuota(

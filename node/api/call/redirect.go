@@ -22,8 +22,9 @@ var (
 // checkHealth sends a call to another member if it would be slow here. The call has had no effect
 // yet, so clientv3 may repeat it even if it is a write.
 //
-// Other clients take ErrNotProposable for a failure, so they wait here in case the member recovers. If
-// it is full or stuck, package frontend refuses the call in a way that their libraries understand.
+// Other clients take ErrNotProposable for a failure, so they wait here in case the member recovers.
+// If it is full or stuck, package frontend refuses the call in a way that their libraries
+// understand.
 func (p *Pending[Req, Resp]) checkHealth(waited bool) error {
 	if !p.unhealthy {
 		return nil

@@ -27,7 +27,8 @@ type Replacement struct {
 }
 
 // ErrOtherClusterHistory refuses to replace a member whose data the cluster does not have.
-var ErrOtherClusterHistory = errors.New("this member's data and the cluster's are of different histories")
+var ErrOtherClusterHistory = errors.New(
+	"this member's data and the cluster's are of different histories")
 
 // ErrRemovedBefore refuses to replace a member that was deliberately removed from its cluster.
 var ErrRemovedBefore = errors.New("this member was removed from its cluster before its data was found to be lost")

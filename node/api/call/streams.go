@@ -66,8 +66,8 @@ func (a *WatchAuthorizer) Authorize(v *statemachine.View, key, end []byte, creat
 	return access.Read(key, end)
 }
 
-// IdentityInvalid reports whether the stream has no identity that v accepts, for a reason other than the age
-// of its token.
+// IdentityInvalid reports whether the stream has no identity that v accepts, for a reason other
+// than the age of its token.
 func (a *WatchAuthorizer) IdentityInvalid(v *statemachine.View) bool {
 	err := v.Access(a.login.Caller).Known()
 	return err != nil && err != rpctypes.ErrGRPCPermissionDenied

@@ -96,8 +96,8 @@ func (l *CallTransport) Send(response any) error {
 	return l.send(Buffered(data))
 }
 
-// SendWatchResponses implements serve.Transport: it sends watch responses. Small ones are encoded together, as
-// thousands of watchers may get one event.
+// SendWatchResponses implements serve.Transport: it sends watch responses. Small ones are encoded
+// together, as thousands of watchers may get one event.
 func (l *CallTransport) SendWatchResponses(responses []watch.Response) (taken int, _ error) {
 	if l.watch == nil {
 		l.watch = new(watchEncoder)

@@ -24,8 +24,8 @@ type Transport interface {
 	Now() port.Instant
 	// Flush starts writing the output. It is called without the lock.
 	Flush()
-	// Schedule schedules a task, which runs without the lock and is followed by a flush. The caller may
-	// hold any connection's lock. Urgent tasks should run first.
+	// Schedule schedules a task, which runs without the lock and is followed by a flush. The caller
+	// may hold any connection's lock. Urgent tasks should run first.
 	Schedule(t Task, urgent bool)
 	// NewProgressMeter returns a function that adds the delivered bytes to one stream's
 	// http2.Conn.Progress, as output can take long to reach the client. Both are called under the
@@ -203,8 +203,8 @@ func (c *Conn) Reserved() int64 {
 const (
 	// smallOutput is http2.Config.MaxOutput while the budget has no memory for more.
 	smallOutput = 15 << 10
-	// LargeOutputBytes is the large buffer size: the default http2.Config.MaxOutput, plus a frame that
-	// crosses it.
+	// LargeOutputBytes is the large buffer size: the default http2.Config.MaxOutput, plus a frame
+	// that crosses it.
 	LargeOutputBytes = 288 << 10
 )
 

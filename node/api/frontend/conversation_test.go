@@ -285,7 +285,8 @@ func (k *conversation) isRight(e Event, o *owned, a *asked) bool {
 		if a.raw {
 			return true
 		}
-		if o.heard > len(a.messages) || e.Kind == wholeRequest && (len(a.messages) != 1 || !a.Ended) {
+		if o.heard > len(a.messages) ||
+			e.Kind == wholeRequest && (len(a.messages) != 1 || !a.Ended) {
 			return false
 		}
 		m := a.messages[o.heard-1]

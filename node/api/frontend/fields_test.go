@@ -61,7 +61,8 @@ func TestEncoders_WriteEveryFieldAsProtobufDoes(t *testing.T) {
 	ranged.Kvs[0] = filled(result.Response().GetKvs()[0], header)
 	check(ranged, encodeRange(headerOf(ranged.Header), result))
 	chunk := &call.Chunk{Result: result, Last: true, Revision: header.Revision, Count: 2, More: true}
-	check(filled(&pb.RangeStreamResponse{RangeResponse: ranged}, header), encodeChunk(chunk, status))
+	check(filled(&pb.RangeStreamResponse{RangeResponse: ranged}, header),
+		encodeChunk(chunk, status))
 
 	events := updateAndDelete(t, member, "a", lease)
 	watched := filled(&pb.WatchResponse{}, header)

@@ -47,7 +47,8 @@ func (c *Conn) admitHeader(r *Request, httpStatus string) bool {
 		r.Head.Fields = r.fields
 	}
 	bytes := headerBytes(r) - freeHeaderBytes
-	if bytes <= 0 || c.config.Budget.ReserveInput(&c.inputOf(r).header, int64(bytes), c.config.Client) {
+	if bytes <= 0 ||
+		c.config.Budget.ReserveInput(&c.inputOf(r).header, int64(bytes), c.config.Client) {
 		return true
 	}
 	c.refuse(r, httpStatus, statusNoMemory.Code(), statusNoMemory.Message())

@@ -114,7 +114,8 @@ func (l *CallTransport) end(err error) {
 	}
 }
 
-// resumable reports whether the client reopens the stream at another endpoint after ErrNotProposable.
+// resumable reports whether the client reopens the stream at another endpoint after
+// ErrNotProposable.
 func (l *CallTransport) resumable() bool {
 	return l.retries && (l.kind == watchCall || l.kind == keepAliveCall)
 }

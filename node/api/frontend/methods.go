@@ -11,7 +11,8 @@ import (
 	"github.com/detcd/detcd/node/api/serve"
 )
 
-// Method is a gRPC method. One outside the API, such as reflection, has only the first three fields.
+// Method is a gRPC method. One outside the API, such as reflection, has only the first three
+// fields.
 type Method struct {
 	// Path is its full name, such as /etcdserverpb.KV/Put.
 	Path string
@@ -46,7 +47,8 @@ func buildMethods(handlers []*serve.Method) (all []*Method, byPath map[string]*M
 		if err != nil {
 			panic(err)
 		}
-		m := &Method{Path: h.Path, Descriptor: d.(protoreflect.MethodDescriptor), Index: i, handler: h}
+		m := &Method{Path: h.Path, Descriptor: d.(protoreflect.MethodDescriptor), Index: i,
+			handler: h}
 		m.SingleRequest = !m.Descriptor.IsStreamingClient()
 		m.Unary = !m.Descriptor.IsStreamingServer()
 		m.request = shapeOf(m.Descriptor.Input(), map[protoreflect.FullName]*shape{})

@@ -154,7 +154,8 @@ func (s *Stream) decompress(b []byte, limit int64) ([]byte, error) {
 	}
 	if data.Len() > s.conn.config.MaxMessage {
 		return nil, status.Errorf(codes.ResourceExhausted,
-			"grpc: received message after decompression larger than max %d", s.conn.config.MaxMessage)
+			"grpc: received message after decompression larger than max %d",
+			s.conn.config.MaxMessage)
 	}
 	return data.Bytes(), nil
 }

@@ -74,8 +74,8 @@ type ServerConfig struct {
 	LargePinned time.Duration
 	// ProgressInterval is the time between a watch stream's progress notifications.
 	ProgressInterval time.Duration
-	// Jitter, if not nil, returns a random duration below its argument. It spreads the notifications
-	// of streams that started together.
+	// Jitter, if not nil, returns a random duration below its argument. It spreads the
+	// notifications of streams that started together.
 	Jitter func(time.Duration) time.Duration
 	// NewPool, if not nil, lets calls reuse memory.
 	NewPool func() serve.Pool

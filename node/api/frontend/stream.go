@@ -101,12 +101,12 @@ func (s *Stream) Copies() int64 {
 	return 0
 }
 
-// Schedule schedules a task. Client-streaming calls have low priority, as one write may wake thousands
-// of watches.
+// Schedule schedules a task. Client-streaming calls have low priority, as one write may wake
+// thousands of watches.
 func (s *Stream) Schedule(t Task) { s.conn.transport.Schedule(t, s.method.SingleRequest) }
 
-// Ended returns an error once the call is canceled or has timed out. It implements core.Cancellation.
-// It reads the clock, as timers are late after a pause.
+// Ended returns an error once the call is canceled or has timed out. It implements
+// core.Cancellation. It reads the clock, as timers are late after a pause.
 func (s *Stream) Ended() error {
 	switch {
 	case s.deadline != 0 && s.deadline <= s.conn.transport.Now():

@@ -69,7 +69,8 @@ func (u *upload) reserve(size int64) bool {
 	markUploadWaits.HitIf(!held)
 	c.Pause(u.request.Stream, !held)
 	return held || c.config.Budget.Reserve(&u.window,
-		serve.Claim{Share: serve.Writes, Bytes: window, Mode: serve.NoWait, Client: c.config.Client})
+		serve.Claim{Share: serve.Writes, Bytes: window, Mode: serve.NoWait,
+			Client: c.config.Client})
 }
 
 // Wake implements serve.Owner.

@@ -45,11 +45,11 @@ type Config struct {
 	// PingAfter is the idle time before a keepalive ping. PingTimeout is how long the client then
 	// has to send anything. Default: 2 hours and 20 seconds.
 	PingAfter, PingTimeout time.Duration
-	// MinPingInterval is the minimum interval between client pings with no response frame in between. The
-	// third early ping fails the connection. Default: no minimum.
+	// MinPingInterval is the minimum interval between client pings with no response frame in
+	// between. The third early ping fails the connection. Default: no minimum.
 	MinPingInterval time.Duration
-	// PermitPingWithoutStream applies MinPingInterval also when no request is open. Otherwise such pings must be two hours
-	// apart. It has no effect without MinPingInterval.
+	// PermitPingWithoutStream applies MinPingInterval also when no request is open. Otherwise such
+	// pings must be two hours apart. It has no effect without MinPingInterval.
 	PermitPingWithoutStream bool
 }
 

@@ -287,7 +287,8 @@ func (k *conversation) act() {
 	case 0, 1:
 		k.consume(r, r.owed/2+r.owed&1)
 	case 2, 3, 4, 5, 6:
-		if n, end := http2test.OneOf(k.p, 0, 1, 10, 300, 3000, conversationData), k.p.Chance(60); !r.full {
+		if n, end := http2test.OneOf(k.p, 0, 1, 10, 300, 3000, conversationData),
+			k.p.Chance(60); !r.full {
 			k.say(r, n, end)
 		}
 	case 7, 8:

@@ -14,7 +14,8 @@ var ErrShutdown = errors.New("the connection was shut down")
 const (
 	// shutdownPingTimeout limits the wait for the ping ack after the first GOAWAY.
 	shutdownPingTimeout = 5 * time.Second
-	// idlePingInterval replaces Config.MinPingInterval if no request is open and PermitPingWithoutStream is false.
+	// idlePingInterval replaces Config.MinPingInterval if no request is open and
+	// PermitPingWithoutStream is false.
 	idlePingInterval = 2 * time.Hour
 	// maxPingStrikes is the number of consecutive early pings that are tolerated.
 	maxPingStrikes = 2

@@ -10,9 +10,9 @@ const (
 	bytesPerWakeup = 4 << 10
 )
 
-// SendWindow returns the send capacity of a stream in bytes, at most MaxOutput. While other streams wait,
-// it is limited to the rest of the stream's quantum. Data would copy any excess to a queue, so an
-// owner should send no more. If SendWindow is 0, see Await.
+// SendWindow returns the send capacity of a stream in bytes, at most MaxOutput. While other streams
+// wait, it is limited to the rest of the stream's quantum. Data would copy any excess to a queue,
+// so an owner should send no more. If SendWindow is 0, see Await.
 func (c *Conn) SendWindow(id Stream) int {
 	s := c.streams.get(id)
 	if s == nil || s.abortedOrEnded() || s.queuedLen() > 0 {

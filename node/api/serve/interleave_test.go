@@ -105,11 +105,13 @@ func (c *client) Progress() (sent int64, blocked bool)             { return 0, t
 func (c *client) Send(any) error                                   { return nil }
 func (c *client) SendWatchResponses([]watch.Response) (int, error) { panic("no watch") }
 func (c *client) Flush()                                           {}
-func (c *client) Finish(err error)                                 { c.finished, c.err = c.finished+1, err }
-func (c *client) Schedule(call *Call)                              { c.h.s.Go("writer", call.Run) }
-func (c *client) Awaits(call.Need)                                 {}
-func (c *client) Resumed(uint64)                                   {}
-func (c *client) Decided(*call.Outcome, error)                     {}
+func (c *client) Finish(err error) {
+	c.finished, c.err = c.finished+1, err
+}
+func (c *client) Schedule(call *Call)          { c.h.s.Go("writer", call.Run) }
+func (c *client) Awaits(call.Need)             {}
+func (c *client) Resumed(uint64)               {}
+func (c *client) Decided(*call.Outcome, error) {}
 
 // Long reads wait for their member, their turn, memory and their client, and one client leaves at any time.
 // No wake-up is lost, each call ends once, and nothing stays held.

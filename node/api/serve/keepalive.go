@@ -13,8 +13,8 @@ import (
 // together. Responses keep their order.
 var KeepAlive = &Method{Path: call.KeepAliveStream.Method, allocJob: func() job { return new(keepAliveJob) }}
 
-// MaxPendingRenewals limits the pending renewals of one stream. Beyond that, flow control blocks the
-// client.
+// MaxPendingRenewals limits the pending renewals of one stream. Beyond that, flow control blocks
+// the client.
 const MaxPendingRenewals = 1024
 
 // maxFreeRenewals is how many finished renewals a stream keeps for reuse.

@@ -43,8 +43,9 @@ type Host interface {
 	Panicked(value any)
 }
 
-// Transport is the transport between one call and its client. It never blocks. After reporting that the
-// call must wait, it calls Call.Wake later. It also does so when the client cancels or times out.
+// Transport is the transport between one call and its client. It never blocks. After reporting that
+// the call must wait, it calls Call.Wake later. It also does so when the client cancels or times
+// out.
 type Transport interface {
 	// Cancellation reports call.ErrClientGone or call.ErrClientDeadline. Any goroutine may call it,
 	// even after the call has finished.
@@ -61,8 +62,8 @@ type Transport interface {
 	// Send accepts the next response, once the previous one is sent: a proto.Message, a
 	// call.RangeResponse or a *call.Chunk. The call leaves it unchanged until it is sent.
 	Send(response any) error
-	// SendWatchResponses is Send for watch responses. It accepts the first, and any number of small ones after
-	// it.
+	// SendWatchResponses is Send for watch responses. It accepts the first, and any number of small
+	// ones after it.
 	SendWatchResponses([]watch.Response) (taken int, err error)
 	// Push moves a bounded piece of the response towards the client.
 	Push() (port.Progress, error)

@@ -124,7 +124,8 @@ func (u *catchUp) release() {
 func (u *catchUp) authenticate(c *Call, caller call.Caller) (call.Caller, bool) {
 	runtime := c.runtime
 	if u.wait == nil {
-		if authenticated, behind := runtime.Admitter.Preauthenticate(caller, runtime.Member, false); !behind {
+		if authenticated, behind := runtime.Admitter.Preauthenticate(caller, runtime.Member,
+			false); !behind {
 			return authenticated, true
 		}
 	}

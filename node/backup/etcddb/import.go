@@ -66,7 +66,8 @@ func (f *File) Stored(from store.Revision, visit func(statemachine.Stored) error
 	})
 }
 
-// BumpedRevision returns the revision of the last empty row, which Stored skips, or 0 if there is none.
+// BumpedRevision returns the revision of the last empty row, which Stored skips, or 0 if there is
+// none.
 func (f *File) BumpedRevision() (revision int64, err error) {
 	err = f.Rows(keyBucket, func(key, value []byte) error {
 		r, _, err := decodeRevision(key)

@@ -140,7 +140,8 @@ func (m *model) decide(d *disk, answers []identity.ProbeResult) (o outcome, chan
 		if len(answers) > 0 {
 			return outcome{action: identity.Refuse}, true
 		}
-		return outcome{identity.Found, m.intern(identity.SingleMemberGenesis(c.Member, c.Disk, 0))}, true
+		return outcome{identity.Found, m.intern(identity.SingleMemberGenesis(c.Member, c.Disk, 0))},
+			true
 	}
 	decision := identity.Decide(c, answers, false)
 	if decision.Action == identity.Wait && m.rules.noBindingPledges {

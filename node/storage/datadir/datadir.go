@@ -64,7 +64,8 @@ type Options struct {
 	// WALDir is --wal-dir, or empty if the WAL is inside the data directory. WALPath is its
 	// absolute path.
 	WALDir, WALPath string
-	// IgnoreOldFiles ignores a former member's files beside member/. It is for tools that create a member.
+	// IgnoreOldFiles ignores a former member's files beside member/. It is for tools that create a
+	// member.
 	IgnoreOldFiles bool
 	// Lock locks a directory against other processes until Unlock.
 	Lock func(dir string) error
@@ -190,7 +191,8 @@ func (d *Dir) Existed() bool { return !d.isNew }
 // LogInside reports whether the WAL is in member/.
 func (d *Dir) LogInside() bool { return d.wanted.WAL == walInside }
 
-// HasLegacyLayout reports whether the directory has the legacy layout, with metadata files beside member/.
+// HasLegacyLayout reports whether the directory has the legacy layout, with metadata files beside
+// member/.
 func (d *Dir) HasLegacyLayout() bool { return d.legacyLayout }
 
 // ensureFormatFiles writes a missing FORMAT, and updates the files beside member/. If FORMAT was
@@ -311,9 +313,10 @@ func WALDirOf(fsys Files, path string) string {
 	return l.format.WALDir
 }
 
-// ForgetWALLocation makes a directory that Open has refused with ErrWALPlace expect its WAL at walDir,
-// or inside if that is empty. FORMAT still records that a member has run, so only an Exchange can
-// give the directory a new WAL. The caller must have checked that no WAL with entries is left.
+// ForgetWALLocation makes a directory that Open has refused with ErrWALPlace expect its WAL at
+// walDir, or inside if that is empty. FORMAT still records that a member has run, so only an
+// Exchange can give the directory a new WAL. The caller must have checked that no WAL with entries
+// is left.
 func ForgetWALLocation(base Files, path, walDir string) error {
 	fsys := files{base}
 	l, err := fsys.readLayout(path, false)

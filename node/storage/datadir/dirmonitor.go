@@ -54,10 +54,11 @@ type OpenFile interface {
 	Truncated() bool
 }
 
-// ErrFilesMissing means that a member's files are no longer as it left them: they were deleted, moved,
-// unmounted, replaced or mounted over, or its WAL was truncated. The errors of Look wrap it.
-var ErrFilesMissing = errors.New("its files may lack the latest writes, so save a snapshot before you " +
-	"stop the member")
+// ErrFilesMissing means that a member's files are no longer as it left them: they were deleted,
+// moved, unmounted, replaced or mounted over, or its WAL was truncated. The errors of Look wrap it.
+var ErrFilesMissing = errors.New(
+	"its files may lack the latest writes, so save a snapshot before you " +
+		"stop the member")
 
 // Errors of Look.
 var (
@@ -133,8 +134,8 @@ func checkSizes(files []OpenFile) error {
 	return nil
 }
 
-// SetResult records the result of a check, and returns the result in force. If closed is set, callers
-// must not wait for the error to clear.
+// SetResult records the result of a check, and returns the result in force. If closed is set,
+// callers must not wait for the error to clear.
 func (h *DirMonitor) SetResult(err error) (closed bool, _ error) {
 	if !h.closed {
 		h.lastErr = err
@@ -162,6 +163,8 @@ func checkPaths(dirs []DirHandle, files []OpenFile) error {
 	return nil
 }
 
-// RequiredDirs returns the directories that must stay in place while the member runs: member/, and those of
-// the WAL and the snapshots. The last may not exist yet.
-func (d *Dir) RequiredDirs() []string { return []string{d.memberDir(), d.walPath, d.SnapshotPath()} }
+// RequiredDirs returns the directories that must stay in place while the member runs: member/, and
+// those of the WAL and the snapshots. The last may not exist yet.
+func (d *Dir) RequiredDirs() []string {
+	return []string{d.memberDir(), d.walPath, d.SnapshotPath()}
+}

@@ -16,8 +16,8 @@ type Locations struct {
 	HasRun         bool // as Dir.HasRun
 }
 
-// Locate locates a member's data without changing anything. walDir is Options.WALDir. It returns the
-// errors of Open, and ErrUnfinished.
+// Locate locates a member's data without changing anything. walDir is Options.WALDir. It returns
+// the errors of Open, and ErrUnfinished.
 func Locate(base Files, path, walDir string) (p Locations, err error) {
 	fsys := files{base}
 	l, err := fsys.readLayout(path, false)

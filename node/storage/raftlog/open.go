@@ -33,7 +33,8 @@ func Read(config *core.Config, ports *Ports, fits func(bytes int64) error) (*wal
 	if err != nil {
 		return nil, fmt.Errorf("open the WAL: %w", err)
 	}
-	if err := checkMissingWAL(config, ports.SnapshotDisk, found.Recovered(), watermark); err != nil {
+	if err := checkMissingWAL(config, ports.SnapshotDisk, found.Recovered(),
+		watermark); err != nil {
 		return nil, errors.Join(err, found.Close())
 	}
 	return found, nil
@@ -110,7 +111,8 @@ func checkMissingWAL(
 	}
 	if watermark != nil && watermark.Seq > 0 {
 		return fmt.Errorf("%w: no segment found, although it was written up to entry %d (segment "+
-			"%d, incarnation %d)", ErrLogMissing, watermark.Last, watermark.Seq, watermark.Incarnation)
+			"%d, incarnation %d)", ErrLogMissing, watermark.Last, watermark.Seq,
+			watermark.Incarnation)
 	}
 	snapshots, err := snapshot.List(disk)
 	if err != nil {

@@ -24,8 +24,8 @@ func (l *Log) BytesUpTo(index uint64) (bytes int64) {
 // SegmentBytes returns the size of a new segment, which shrinks on a nearly full disk.
 func (l *Log) SegmentBytes() int64 { return l.wal.SegmentBytes() }
 
-// NextSegment returns the index before the first entry of the segment that follows file. last is set if
-// file is the newest segment, and gone if it was deleted.
+// NextSegment returns the index before the first entry of the segment that follows file. last is
+// set if file is the newest segment, and gone if it was deleted.
 func (l *Log) NextSegment(file string) (before uint64, last, gone bool) {
 	return l.wal.NextSegment(file)
 }
@@ -76,8 +76,8 @@ func (l *Log) ReleaseOldest(op string, index uint64, done func(more bool)) {
 	}, func() { done(more) })
 }
 
-// ReclaimSpace deletes segments that a restart does not need, until the disk has the wanted free bytes
-// or no such segment is left. wanted is called on the WAL lane, and may block.
+// ReclaimSpace deletes segments that a restart does not need, until the disk has the wanted free
+// bytes or no such segment is left. wanted is called on the WAL lane, and may block.
 func (l *Log) ReclaimSpace(wanted func() int64, done func()) {
 	l.runOnWAL("free disk space for a snapshot", func() error {
 		return l.wal.ReclaimSpace(wanted())

@@ -61,8 +61,8 @@ type Offer struct {
 	From    port.MemberID
 	Message *raftpb.Message // a MsgSnap, whose snapshot holds no data
 	Mark    wal.SnapshotMark
-	// AllowValueFiles reports that the values may be stored in value files, whatever the state's format
-	// version.
+	// AllowValueFiles reports that the values may be stored in value files, whatever the state's
+	// format version.
 	AllowValueFiles bool
 	// Stored reports that values may be in their stored form.
 	Stored bool

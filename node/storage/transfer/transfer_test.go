@@ -26,7 +26,8 @@ func TestTransfer_ArrivesOnceOverABadNetwork(t *testing.T) {
 		const ms = time.Millisecond
 		chance := w.world.Stream("test")
 		most := chance.Duration(2*ms, 300*ms)
-		w.world.Net().SetConditions(world.LinkConditions{Loss: chance.Intn(333), Repeat: chance.Intn(333),
+		w.world.Net().SetConditions(world.LinkConditions{Loss: chance.Intn(333),
+			Repeat:  chance.Intn(333),
 			Reorder: 1000, MinDelay: ms, MaxDelay: most, DelayTail: most})
 		w.follower.lane.SetWait(chance.Duration(ms, 20*ms))
 		w.leader.lane.SetWait(chance.Duration(0, 20*ms))

@@ -211,7 +211,8 @@ func TestWrite_SameBytesEverywhere(t *testing.T) {
 		values = append(values, Value{KeyValue: text(n, i)}, Value{KeyValue: mixed(n, i)})
 		changed := bytes.Clone(text(n, i))
 		changed[n/2]++
-		values = append(values, Value{KeyValue: append([]byte("x"), changed...), DeltaBase: text(n, i)})
+		values = append(values,
+			Value{KeyValue: append([]byte("x"), changed...), DeltaBase: text(n, i)})
 	}
 	_, _, err := f.Write(values, false)
 	must(t, err)

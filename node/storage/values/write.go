@@ -17,8 +17,8 @@ import (
 type Value struct {
 	// KeyValue is an encoded mvccpb.KeyValue.
 	KeyValue []byte
-	// DeltaBase is an optional delta base, such as the next newer version of the key. Only the delta is
-	// stored if that saves much space.
+	// DeltaBase is an optional delta base, such as the next newer version of the key. Only the
+	// delta is stored if that saves much space.
 	DeltaBase []byte
 	// DeltaOnly means that the value is already stored, and is rewritten only as a delta. If
 	// no delta is small enough, Write skips the value, and returns a zero piece.

@@ -27,7 +27,8 @@ type SegmentInfo struct {
 	Bytes int64
 }
 
-// SegmentInfos returns the segments, oldest first. Any goroutine may call it. The slice is read-only.
+// SegmentInfos returns the segments, oldest first. Any goroutine may call it. The slice is
+// read-only.
 func (l *Log) SegmentInfos() []SegmentInfo { return *l.spans.Load() }
 
 func (l *Log) publishSpans() {

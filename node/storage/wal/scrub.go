@@ -161,9 +161,9 @@ func (s *Scrubber) CheckSizes() error {
 	return nil
 }
 
-// NextSegment describes the successor of a segment file: before is its SegmentInfo.Before. last reports
-// that there is no successor yet, and removed that the file itself was removed. Any goroutine may
-// call it.
+// NextSegment describes the successor of a segment file: before is its SegmentInfo.Before. last
+// reports that there is no successor yet, and removed that the file itself was removed. Any
+// goroutine may call it.
 func (l *Log) NextSegment(file string) (before uint64, last, removed bool) {
 	seq, _, _ := parseName(file) // the segment may have been renamed since
 	spans := l.SegmentInfos()

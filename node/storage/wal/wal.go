@@ -298,9 +298,9 @@ func (l *Log) ReleaseOldest(index uint64) (more bool, err error) {
 
 var markHistoryEvicted = mark.New("old WAL segments are removed to free disk space")
 
-// ReclaimSpace removes history, oldest first, until the disk has the given free space or no history is
-// left. Only other members need history, and this member's needs take priority. A disk that cannot
-// report its free space is assumed to have enough.
+// ReclaimSpace removes history, oldest first, until the disk has the given free space or no history
+// is left. Only other members need history, and this member's needs take priority. A disk that
+// cannot report its free space is assumed to have enough.
 func (l *Log) ReclaimSpace(bytes int64) error {
 	if l.err != nil {
 		return l.err

@@ -9,10 +9,10 @@ import (
 	"github.com/detcd/detcd/statemachine/format"
 )
 
-// Watermark is the durable watermark of the WAL, with the WAL's state at that position. It is stored
-// apart from the WAL (see WatermarkFile), so a missing, truncated or foreign WAL is detected: it does
-// not contain the watermark. It is written continually, not only at a clean shutdown, as most
-// damage comes with a crash.
+// Watermark is the durable watermark of the WAL, with the WAL's state at that position. It is
+// stored apart from the WAL (see WatermarkFile), so a missing, truncated or foreign WAL is
+// detected: it does not contain the watermark. It is written continually, not only at a clean
+// shutdown, as most damage comes with a crash.
 type Watermark struct {
 	Identity    Identity
 	Incarnation uint64
@@ -28,8 +28,8 @@ type Watermark struct {
 	Last, Commit, Snapshot uint64
 }
 
-// WatermarkName is the name of the watermark file, which has WatermarkSlots slots. Each starts its own
-// page, so that no write touches two:
+// WatermarkName is the name of the watermark file, which has WatermarkSlots slots. Each starts its
+// own page, so that no write touches two:
 //
 //	offset  field
 //	0       CRC u32, version u32
@@ -60,8 +60,9 @@ type WatermarkFile struct {
 	buf                 [watermarkSlotBytes]byte
 }
 
-// ReadWatermark reads the watermark file, and returns nil if there is none. It returns a CorruptError
-// if no slot is valid, or if the file is truncated, since the newest slot may then be lost.
+// ReadWatermark reads the watermark file, and returns nil if there is none. It returns a
+// CorruptError if no slot is valid, or if the file is truncated, since the newest slot may then be
+// lost.
 func ReadWatermark(d port.Disk) (*Watermark, error) {
 	r, _, _, err := readWatermark(d)
 	return r, err

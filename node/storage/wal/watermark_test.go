@@ -182,7 +182,8 @@ func TestOpen_RefusesALogThatEndsBeforeTheWatermark(t *testing.T) {
 	for i := range uint64(20) {
 		must(t, l.Write(Batch{Entries: entries(i+1, 1, 1, strings.Repeat("y", 600)), HardState: hard(1, 1, i)}))
 	}
-	refused(t, "another log of the same member", other.Clone(), &watermark, file, "from another member")
+	refused(t, "another log of the same member", other.Clone(), &watermark, file,
+		"from another member")
 	foreign := watermark
 	foreign.Identity.Member++
 	if _, _, err := Open(d.Clone(), testID, Options{Watermark: &foreign}); !errors.Is(err, ErrIdentity) {

@@ -114,8 +114,8 @@ func (g Handshake) isMemberListRequest() bool {
 type Self struct {
 	ID      port.MemberID
 	Cluster uint64
-	// ServesMemberList is set if it serves the member list. Replaces is set if it replaces members that have
-	// lost their data.
+	// ServesMemberList is set if it serves the member list. Replaces is set if it replaces members
+	// that have lost their data.
 	ServesMemberList, ServesReplacement bool
 }
 
@@ -145,9 +145,11 @@ func (f Failure) String() string { return failureNames[f] }
 
 var markWrongPeer = mark.Rare("an unexpected member responds at a peer's address")
 
-// CheckResponse validates a handshake response. known reports whether the expected peer sent it. If err
-// is nil, the connection may carry messages. f is this member's format versions.
-func (s Self) CheckResponse(peer port.MemberID, g Handshake, f port.Formats) (known bool, err error) {
+// CheckResponse validates a handshake response. known reports whether the expected peer sent it. If
+// err is nil, the connection may carry messages. f is this member's format versions.
+func (s Self) CheckResponse(
+	peer port.MemberID, g Handshake, f port.Formats,
+) (known bool, err error) {
 	known = g.Cluster == s.Cluster && g.From == peer
 	markWrongPeer.HitIf(!known)
 	switch {

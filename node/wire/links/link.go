@@ -146,8 +146,8 @@ func (l *Link) Dial(now port.Instant) (url string, wait time.Duration, ok bool) 
 	return l.dialURL, 0, true
 }
 
-// PeerConnected records that a dial completed its handshake with responder on c. The caller closes the
-// returned connection, if any, which may be c itself.
+// PeerConnected records that a dial completed its handshake with responder on c. The caller closes
+// the returned connection, if any, which may be c itself.
 func (l *Link) PeerConnected(now port.Instant, c Conn, responder port.MemberID) (redundant Conn) {
 	if responder != l.peer {
 		l.Failed(now, OtherMember)

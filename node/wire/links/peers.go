@@ -98,17 +98,17 @@ func (p *Peers) CheckHandshake(g Handshake, f port.Formats) Verdict {
 	return Accepted
 }
 
-// ShouldNotify reports whether the member is notified of a handshake with this verdict. A member without
-// peers is also notified of one addressed to another member of its cluster: it may be about to
-// bootstrap that cluster again, at the address of its own replacement.
+// ShouldNotify reports whether the member is notified of a handshake with this verdict. A member
+// without peers is also notified of one addressed to another member of its cluster: it may be about
+// to bootstrap that cluster again, at the address of its own replacement.
 func (p *Peers) ShouldNotify(v Verdict) bool {
 	return v.OfMember() || v == WrongTarget && len(p.known) == 0
 }
 
 var markUnlistedPeer = mark.Rare("a member accepts a peer that is not in its member list")
 
-// AddUnlisted adds an unlisted peer that has sent its URLs after URLsRequested. If it returns false, the
-// caller closes the connection, and the peer redials.
+// AddUnlisted adds an unlisted peer that has sent its URLs after URLsRequested. If it returns
+// false, the caller closes the connection, and the peer redials.
 func (p *Peers) AddUnlisted(id port.MemberID) bool {
 	if p.find(id) >= 0 {
 		return true // Set, or another connection, came first

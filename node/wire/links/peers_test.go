@@ -17,7 +17,8 @@ func formats(reads, needs format.Version) port.Formats {
 }
 
 func TestPeers_JudgesHandshakes(t *testing.T) {
-	p := NewPeers(Self{ID: 1, Cluster: testCluster, ServesMemberList: true, ServesReplacement: true})
+	p := NewPeers(Self{ID: 1, Cluster: testCluster, ServesMemberList: true,
+		ServesReplacement: true})
 	says := formats(2, 2)
 	good := Self{ID: 2, Cluster: testCluster}.NewHandshake(1, Accepted, says)
 	if got := p.CheckHandshake(good, says); got != UnknownMember {

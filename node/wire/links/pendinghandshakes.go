@@ -9,10 +9,10 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// PendingHandshakes limits the inbound connections that have not completed a handshake. Any client can connect
-// and stay silent, so a new connection evicts another if the set is full. The victim comes from
-// the host with the most connections, and is the one whose grace period ends first. Members are not
-// affected, as they send their handshake immediately.
+// PendingHandshakes limits the inbound connections that have not completed a handshake. Any client
+// can connect and stay silent, so a new connection evicts another if the set is full. The victim
+// comes from the host with the most connections, and is the one whose grace period ends first.
+// Members are not affected, as they send their handshake immediately.
 //
 // C is the network's connection type.
 type PendingHandshakes[C any] struct {

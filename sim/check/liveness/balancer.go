@@ -88,7 +88,8 @@ func (b *balancer) call(what string, idempotent bool, send func(done func(error)
 		}
 		b.installed = false
 		send(func(err error) {
-			refused := errors.Is(err, core.ErrNotProposable) || errors.Is(err, client.ErrConnection) ||
+			refused := errors.Is(err, core.ErrNotProposable) ||
+				errors.Is(err, client.ErrConnection) ||
 				errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) ||
 				errors.Is(err, core.ErrNotProposed)
 			if refused || idempotent && status.Code(err) == codes.Unavailable {

@@ -180,7 +180,8 @@ func (p *probe) mayRefuse(err error) bool {
 		return s.Users || s.Limits.LargeResponseBytes > 0
 	}
 	smallQueues := s.Node.MaxPendingRequests+s.Node.MaxPendingBytes+s.Node.MaxPendingLeaseOps > 0
-	return status.Code(err) == codes.ResourceExhausted && (smallQueues || s.Limits.LargeResponseBytes > 0)
+	return status.Code(err) == codes.ResourceExhausted &&
+		(smallQueues || s.Limits.LargeResponseBytes > 0)
 }
 
 func (p *probe) outcome(op int, ok bool) error {

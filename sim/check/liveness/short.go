@@ -31,7 +31,8 @@ func MonitorDisks(c *cluster.Cluster) {
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		*cluster.Local[monitored](p.Replica) = true
 		ports.Space = &quota.SpacePorts{
-			Lane:        p.Replica.Host.LaneApart("space", c.Setup.MinDiskLatency, c.Setup.MaxDiskLatency),
+			Lane: p.Replica.Host.LaneApart("space", c.Setup.MinDiskLatency,
+				c.Setup.MaxDiskLatency),
 			SeparateWAL: true,
 			MemoryLimit: func() space.Limit {
 				return space.Limit{Bytes: cmp.Or(int64(*cluster.Local[memoryLimit](p.Replica)), space.Unbounded)}
@@ -202,7 +203,8 @@ func (c *healthyQuorum) checkUnchanged(d time.Duration) {
 	for end := c.World.Now() + d; c.World.Now() < end && c.Failure == nil; {
 		c.Advance(c.World.Now()+c.Setup.Ticks(1)/2, nil)
 		if c.Counts.Leaders != leaders || c.Leader() == nil {
-			c.Failf(invariantEqual, "all have the same fault, but the leader left: %s", c.Positions())
+			c.Failf(invariantEqual, "all have the same fault, but the leader left: %s",
+				c.Positions())
 		}
 		for _, s := range c.Replicas {
 			if s.Process != nil && s.Process.Member.Status().Health.Wait != 0 {

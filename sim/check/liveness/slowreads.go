@@ -61,7 +61,8 @@ func (c *healthyQuorum) checkReadsMoveLeader(leader *cluster.Replica) {
 		c.Failf(invariantHandover, "%s still leads %v after its catch-up reads began to hang: %s",
 			leader.Name, limit, c.Positions())
 	} else if cause := leader.Process.Member.Status().Health.Cause; cause != node.ReadStalled {
-		c.Failf(invariantHandover, "%s's catch-up reads hang, but it reports %v", leader.Name, cause)
+		c.Failf(invariantHandover, "%s's catch-up reads hang, but it reports %v", leader.Name,
+			cause)
 	}
 }
 

@@ -54,7 +54,8 @@ func New(p *cluster.Process, offload func(*serve.Call)) *Host {
 // ends.
 func (h *Host) StartServer(c frontend.ServerConfig) *frontend.Server {
 	setup := h.process.Replica.Cluster.Setup
-	c.Host, c.HeartbeatInterval, c.ElectionTimeout = h, setup.Node.TickInterval, setup.ElectionTimeout()
+	c.Host, c.HeartbeatInterval, c.ElectionTimeout = h, setup.Node.TickInterval,
+		setup.ElectionTimeout()
 	s := frontend.NewServer(c)
 	var tick func()
 	tick = func() {

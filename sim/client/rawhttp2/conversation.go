@@ -209,7 +209,8 @@ func (c *conversation) settle() {
 	}
 }
 
-// checkAccounting compares the queues and the memory that the server reports with those of its calls.
+// checkAccounting compares the queues and the memory that the server reports with those of its
+// calls.
 func (c *conversation) checkAccounting() {
 	var permits, memory int
 	held := c.front.Reserved()

@@ -69,7 +69,8 @@ func newServer(run *client.Clients, p *cluster.Process, rng *prng.Source) *serve
 	}
 	s.api = frontend.NewServer(frontend.ServerConfig{
 		Admitter: admitter, Member: s, Host: s.Host, Permits: 1, ProgressInterval: time.Hour,
-		Budget: serve.NewBudget(serve.BudgetConfig{Host: s.Host, SmallBytes: 512, StallTimeout: time.Hour}),
+		Budget: serve.NewBudget(serve.BudgetConfig{Host: s.Host, SmallBytes: 512,
+			StallTimeout: time.Hour}),
 	})
 	s.api.SetServing(true)
 	s.restore()
@@ -99,7 +100,8 @@ func (s *server) errorIf(condition string) error {
 // serves reports whether the member is in a state for which exchanges.txt is written.
 func (s *server) serves() bool {
 	st := s.process.Member.Status()
-	return !s.process.Failed && !s.replica.Stopping && st.Failed == nil && !st.Learner && !st.Corrupt
+	return !s.process.Failed && !s.replica.Stopping && st.Failed == nil && !st.Learner &&
+		!st.Corrupt
 }
 
 // connect replaces the connection. One that is not plain serves only gRPC.

@@ -397,7 +397,9 @@ func (c *Client) handleData(h frameHeader, p []byte, answers []Response) ([]Resp
 	return answers, nil
 }
 
-func (c *Client) handleHeaders(h frameHeader, block []byte, answers []Response) ([]Response, error) {
+func (c *Client) handleHeaders(
+	h frameHeader, block []byte, answers []Response,
+) ([]Response, error) {
 	fields, err := c.decoder.DecodeFull(block)
 	if err != nil {
 		return answers, err

@@ -41,8 +41,9 @@ type server struct {
 }
 
 func newServer(limits http2.Config, m *frontend.Method) *server {
-	return &server{Conn: frontend.NewConn(idle{}, frontend.Config{Config: limits, MaxMessage: 1 << 20,
-		Find: func(string) (*frontend.Method, string) { return m, "" }})}
+	return &server{Conn: frontend.NewConn(idle{},
+		frontend.Config{Config: limits, MaxMessage: 1 << 20,
+			Find: func(string) (*frontend.Method, string) { return m, "" }})}
 }
 
 func (s *server) receive(t *rapid.T, b []byte) {
@@ -172,7 +173,8 @@ func TestClient_CallsAreAnsweredOnceOverAnyConnection(t *testing.T) {
 			a, answered := k.answers[id]
 			want := Response{Stream: id, Message: []byte(text)}
 			if strings.HasPrefix(text, "x") {
-				want = Response{Stream: id, Code: uint32(codes.NotFound), Text: "no 100% " + text[:2]}
+				want = Response{Stream: id, Code: uint32(codes.NotFound),
+					Text: "no 100% " + text[:2]}
 			}
 			if answered == givenUp[id] || answered && (a.Code != want.Code || a.Text != want.Text || !bytes.Equal(a.Message, want.Message)) {
 				rt.Errorf("a request of %d bytes that begins with %.1q is answered with code %d, %q, %d bytes; answered: %v, given up: %v",

@@ -37,7 +37,9 @@ func (t *Table) HoldDown(h *world.Host, restart func()) Handle {
 func (t *Table) Pause(h *world.Host) Handle { return t.pause(h, h.Pause, func() {}) }
 
 // Suspend is Pause with a stopped monotonic clock. It calls resumed at the end.
-func (t *Table) Suspend(h *world.Host, resumed func()) Handle { return t.pause(h, h.Suspend, resumed) }
+func (t *Table) Suspend(h *world.Host, resumed func()) Handle {
+	return t.pause(h, h.Suspend, resumed)
+}
 
 func (t *Table) pause(h *world.Host, stop, resumed func()) Handle {
 	epoch := h.Epoch()

@@ -16,9 +16,10 @@ import (
 // Counts holds the statistics of one or more runs.
 type Counts struct {
 	// Injected counts the injections of each kind of fault.
-	Injected                      Tally
-	Answered, Refused, Unknown    uint64 // requests by outcome
-	Partitions, Stops, Failed     uint64 // partitions; graceful stops; exits for injected disk errors
+	Injected                   Tally
+	Answered, Refused, Unknown uint64 // requests by outcome
+	// partitions; graceful stops; exits for injected disk errors
+	Partitions, Stops, Failed     uint64
 	Damaged                       uint64 // starts refused because of injected damage
 	AtRest                        uint64 // those of Damaged after a power loss at rest
 	StartedDespiteDamage          uint64 // starts despite injected damage that lost no data
@@ -31,19 +32,23 @@ type Counts struct {
 	// Packs counts watch responses with several revisions, and PackFragments their fragments.
 	// WatchesCompactedInCatchUp counts watches cancelled by compaction partway through catching up.
 	Packs, PackFragments, WatchesCompactedInCatchUp uint64
-	FaultFree                                       uint64 // seconds of client activity without faults
-	Renewed, Locked, Elected                        uint64 // acknowledged lease renewals, locks and elections
+	// seconds of client activity without faults
+	FaultFree uint64
+	// acknowledged lease renewals, locks and elections
+	Renewed, Locked, Elected uint64
 	// Changes counts acknowledged membership changes. Added and Removed count the members that the
 	// log added and removed.
-	Changes, Added, Removed         uint64
-	Repaired                        uint64 // damaged members replaced by new ones
-	PointInTimeRecoveries, Salvaged uint64 // earlier states rebuilt; states saved from a damaged WAL
+	Changes, Added, Removed uint64
+	Repaired                uint64 // damaged members replaced by new ones
+	// earlier states rebuilt; states saved from a damaged WAL
+	PointInTimeRecoveries, Salvaged uint64
 	Successors                      uint64 // successor clusters built from a run's data
 	Migrations                      uint64 // migrations to a shadow
 	LastMemberRecoveries            uint64 // clusters recovered from their last member
 	SecondHistories                 uint64 // wiped majorities that bootstrapped again
 	Late, Wiped                     uint64 // members that started late; wiped disks
-	WipedRefused, WipedAdmitted     uint64 // wiped members that were refused; those admitted as unknown
+	// wiped members that were refused; those admitted as unknown
+	WipedRefused, WipedAdmitted uint64
 	// Upgraded and RolledBack count restarts with a newer and an older build. TooOld counts the
 	// older builds that the cluster's format had outdated.
 	Upgraded, RolledBack, TooOld uint64

@@ -51,7 +51,8 @@ func (na *Reporter) observeLinks() {
 // it adds the cause of the last change.
 func (na *Reporter) writeLinks(b *strings.Builder) {
 	f := na.Failure
-	if f.Judged || f.Invariant != "liveness" && f.Invariant != "catching up" && !na.links.leaderless {
+	if f.Judged ||
+		f.Invariant != "liveness" && f.Invariant != "catching up" && !na.links.leaderless {
 		return
 	}
 	b.WriteString("links:\n")

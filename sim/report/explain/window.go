@@ -251,7 +251,8 @@ func (w *window) formatEntry(index uint64, e *appliedEntry) string {
 		if origin == "" && e.Proposer != 0 {
 			origin = fmt.Sprintf(" (through %s)", w.narrator.NameOf(e.Proposer))
 		}
-		texts = append(texts, truncate(linearizability.FormatMessage(request), maxLineLength)+origin)
+		texts = append(texts,
+			truncate(linearizability.FormatMessage(request), maxLineLength)+origin)
 	}
 	if others := len(texts) - maxEntries; others > 0 {
 		texts = append(texts[:maxEntries], fmt.Sprintf("%d others", others))

@@ -79,7 +79,8 @@ func (r *Recorder) writeTotals(b *strings.Builder) {
 		count(c.Partitions, "partition"), count(w.Lost, "dropped message"),
 		count(w.TornWrites, "torn write"), count(w.LostWrites, "lost unsynced write"),
 		count(w.Misdirected, "misdirected write"), count(w.FailedSyncs, "failed fsync"),
-		count(c.BitFlips, "bit flip"), count(c.Unreadable, "bad sector"), count(c.Wiped, "disk wipe"))
+		count(c.BitFlips, "bit flip"), count(c.Unreadable, "bad sector"),
+		count(c.Wiped, "disk wipe"))
 	if len(faults) > 0 {
 		paragraph(b, "faults", faults...)
 	}
@@ -106,7 +107,8 @@ func (r *Recorder) writeChecks(b *strings.Builder) {
 	ops := uint64(len(r.run.History))
 	paragraph(b, "", fmt.Sprintf("linearizability: %s (%d succeeded, %d rejected, %d indeterminate)",
 		count(ops, "request"), c.Answered, c.Refused, ops-c.Answered-c.Refused))
-	optional("API guarantees", count(c.WatchEvents, "watch event"), count(c.Renewed, "lease renewal"),
+	optional("API guarantees", count(c.WatchEvents, "watch event"),
+		count(c.Renewed, "lease renewal"),
 		count(c.Locked, "lock"), count(c.Elected, "campaign"), count(c.Backups, "snapshot"))
 }
 

@@ -79,6 +79,7 @@ func (s sourcePort) checkAlarmKept() {
 		}
 	}
 	if seen.thaw == thaw && len(distinct) > 1 && len(distinct) == len(s.source.Replicas) {
-		s.failf(invariantAlarmKept, "%s has seen %d different hashes", s.member.Replica, len(distinct))
+		s.failf(invariantAlarmKept, "%s has seen %d different hashes", s.member.Replica,
+			len(distinct))
 	}
 }

@@ -202,9 +202,10 @@ func (lockedDir) Close() error { return nil }
 
 func (b *bench) openDir(path, walDir string, anew bool) (*datadir.Dir, error) {
 	m := &b.machine
-	return datadir.Open(m, path, datadir.Options{WALDir: walDir, WALPath: walDir, IgnoreOldFiles: anew,
-		Lock:   func(dir string) error { return m.inject("lock", dir, m.rate) },
-		Unlock: func() error { return m.inject("unlock", path, m.rate) }})
+	return datadir.Open(m, path,
+		datadir.Options{WALDir: walDir, WALPath: walDir, IgnoreOldFiles: anew,
+			Lock:   func(dir string) error { return m.inject("lock", dir, m.rate) },
+			Unlock: func() error { return m.inject("unlock", path, m.rate) }})
 }
 
 type silence struct{}

@@ -61,7 +61,8 @@ func takeAway(b *bench) {
 			kept = append(kept, b.machine.place(path))
 		}
 		home.Require(kept)
-		b.require(home.Dir() != nil, invariantFilesMissing, "the directory of the WAL is not held open")
+		b.require(home.Dir() != nil, invariantFilesMissing,
+			"the directory of the WAL is not held open")
 		dir := []string{memberDir, snapshotDir, b.logDir()}[b.rng.Intn(3)]
 		b.must(b.tree.Move(dir, elsewhere))
 		expect(datadir.ErrMissing, "a move")

@@ -27,7 +27,8 @@ func bootstrap(b *bench) {
 	b.require(!boot.NeverBootstrapped(b.tree, dataDir, b.flags.WALDir), invariantKept,
 		"a member with data counts as one that never bootstrapped")
 	b.wipe()
-	b.require(datadir.CheckMemberDir(b.tree, dataDir) != nil && !boot.NeverBootstrapped(b.tree, dataDir, ""),
+	b.require(datadir.CheckMemberDir(b.tree, dataDir) != nil &&
+		!boot.NeverBootstrapped(b.tree, dataDir, ""),
 		invariantKept, "an empty directory counts as a member's")
 	right := b.flags
 	wrong := wrongFlags[b.rng.Intn(len(wrongFlags))]

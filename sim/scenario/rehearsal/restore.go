@@ -22,7 +22,8 @@ func backupOf(file []byte) *offline.Backup {
 func (b *bench) restoration(file []byte) boot.Restoration {
 	who, err := b.flags.InitialMembers()
 	b.must(err)
-	return boot.Restoration{Identity: who, SegmentBytes: b.config.SegmentBytes, Limits: b.config.Limits,
+	return boot.Restoration{Identity: who, SegmentBytes: b.config.SegmentBytes,
+		Limits: b.config.Limits,
 		State: func(begin offline.RestoreHooks) (*statemachine.Machine, error) {
 			return backupOf(file).State(begin.Change)
 		}}
@@ -120,8 +121,9 @@ func recoverAlone(b *bench) {
 		dir, err := b.openDir(dataDir, b.flags.WALDir, false)
 		if err == nil {
 			_, err = boot.Recover(&b.machine, dir, boot.Recovery{WALDir: b.flags.WALDir,
-				NewClusterOptions: offline.NewClusterOptions{Cluster: b.owner.Cluster + 1}, Logger: silence{},
-				Resources: offline.Resources{SegmentBytes: b.config.SegmentBytes}})
+				NewClusterOptions: offline.NewClusterOptions{Cluster: b.owner.Cluster + 1},
+				Logger:            silence{},
+				Resources:         offline.Resources{SegmentBytes: b.config.SegmentBytes}})
 		}
 		return err
 	})

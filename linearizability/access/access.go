@@ -171,7 +171,7 @@ func impliedRequests(m proto.Message) []proto.Message {
 // addWatch queues each response of a watch, for checking against the state that it was built from.
 // The member may have authorized the watch slightly earlier.
 func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
-	open := false
+	open, login := false, rp.loginOf(w.Stream)
 	for _, received := range w.Responses {
 		resp := received.Response
 		if received.Applied == 0 {
@@ -180,6 +180,12 @@ func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
 		open = resp.GetCreated() && !resp.GetCanceled() || open && !resp.GetCanceled()
 		d := decision{from: rp.stateAfter(received.From), to: rp.stateAfter(received.Applied), caller: w.Caller, requests: []proto.Message{w.Request}}
 		d.running = !resp.GetCreated()
+		if !resp.GetCanceled() || resp.GetCompactRevision() > 0 ||
+			resp.GetCancelReason() == rpctypes.ErrGRPCPermissionDenied.Error() {
+			login.granted = append(login.granted, grant{d.from, d.to})
+		} else if d.running {
+			d.login = login
+		}
 		switch {
 		case watches.IsAuthReason(resp.GetCancelReason()):
 			d.err = cancelReasonError(resp.GetCancelReason())

@@ -155,6 +155,55 @@ func TestWatchesTellWhatTheirClientsMaySee(t *testing.T) {
 	}
 }
 
+// Setting the same password ends a watch only if its member may never have accepted the token.
+func TestAWatchOutlastsOnlyAnAcceptedToken(t *testing.T) {
+	// Authentication is enabled by entry 7, and entry 8 sets ann's same password.
+	log := append(story().Log()[:7:7], linearizability.Applied{Index: 8,
+		Request: &pb.InternalRaftRequest{
+			Header: &pb.RequestHeader{Username: root.User, AuthRevision: root.Revision},
+			AuthUserChangePassword: &pb.AuthUserChangePasswordRequest{
+				Name: "ann", HashedPassword: "x"},
+		}})
+	type told = []watches.Received
+	at := func(applied uint64, resp *pb.WatchResponse) watches.Received {
+		return watches.Received{Response: resp, From: applied, Applied: applied}
+	}
+	created, event := &pb.WatchResponse{Created: true}, &pb.WatchResponse{Events: []*mvccpb.Event{{}}}
+	progress := &pb.WatchResponse{}
+	invalid := &pb.WatchResponse{
+		Canceled: true, CancelReason: rpctypes.ErrGRPCInvalidAuthToken.Error()}
+	for _, c := range []struct {
+		name         string
+		watch, other told // on one stream
+		want         string
+	}{
+		{"never accepted", told{at(6, created), at(6, event), at(8, invalid)}, nil, ""},
+		{"perhaps never accepted",
+			told{{Response: created, From: 6, Applied: 7}, at(8, invalid)}, nil, ""},
+		{"accepted silently", told{at(6, created), at(8, event)}, nil, ""},
+		{"still valid", told{at(6, created), at(7, invalid)}, nil, watched},
+		{"accepted at creation", told{at(7, created), at(8, invalid)}, nil, watched},
+		{"accepted for an event", told{at(6, created), at(7, event), at(8, invalid)}, nil, watched},
+		{"accepted for progress", told{at(6, created), at(7, progress), at(8, invalid)}, nil, watched},
+		{"accepted for another watch",
+			told{at(6, created), at(8, invalid)}, told{at(7, created)}, watched},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			run := access.Run{
+				CommittedLog: linearizability.NewCommittedLog(log, logtest.ApplyTime),
+				TokenExpired: never,
+			}
+			stream := new(watches.Stream)
+			for _, responses := range []told{c.watch, c.other} {
+				run.Watches = append(run.Watches, &watches.Record{Caller: ann, Stream: stream,
+					Request: &pb.WatchCreateRequest{Key: []byte("a/1")}, Responses: responses})
+			}
+			_, v := access.Check(run)
+			logtest.WantViolation(t, v, c.want)
+		})
+	}
+}
+
 func TestTallyCountsWhatWasAllowedAndRefused(t *testing.T) {
 	calls := []*access.Call{
 		{Request: &pb.StatusRequest{}, From: 6, To: 6, At: 1}, // it is off

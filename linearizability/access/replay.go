@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/watches"
 )
 
 // decision is a member's authorization verdict: the caller may make all the requests, or may not
@@ -21,6 +22,27 @@ type decision struct {
 	requests  []proto.Message
 	err       error // nil if allowed
 	violation func() *linearizability.Violation
+	// login is set if the decision cancels a running watch.
+	login *streamLogin
+}
+
+// streamLogin tells whether a member has accepted a watch stream's token. It ignores the token
+// while authentication is disabled in its state, which may lag. If the token is already invalid
+// when it first checks it, the stream has no login that could outlast the token.
+type streamLogin struct {
+	// granted has the stream's responses that need a valid identity while authentication is enabled.
+	granted []grant
+}
+
+// grant is a response that was authorized against some state in [from, to].
+type grant struct{ from, to int }
+
+// accepted reports whether the member must have accepted the token by the last of the states.
+// authEnabled has an element for each state.
+func (l *streamLogin) accepted(authEnabled []bool) bool {
+	return slices.ContainsFunc(l.granted, func(g grant) bool {
+		return g.to < len(authEnabled) && !slices.Contains(authEnabled[g.from:g.to+1], false)
+	})
 }
 
 // replay checks all decisions in one pass over the log.
@@ -28,9 +50,20 @@ type replay struct {
 	committedLog *linearizability.CommittedLog
 	pending      []*decision
 	authEnabled  []bool // by state
+	logins       map[*watches.Stream]*streamLogin
 }
 
-func newReplay(t *linearizability.CommittedLog) *replay { return &replay{committedLog: t} }
+func newReplay(t *linearizability.CommittedLog) *replay {
+	return &replay{committedLog: t, logins: map[*watches.Stream]*streamLogin{}}
+}
+
+// loginOf returns the login that a stream's watches share. A nil stream is a separate one.
+func (r *replay) loginOf(s *watches.Stream) *streamLogin {
+	if s == nil || r.logins[s] == nil {
+		r.logins[s] = new(streamLogin)
+	}
+	return r.logins[s]
+}
 
 func (r *replay) add(d *decision) { r.pending = append(r.pending, d) }
 
@@ -57,7 +90,7 @@ func (r *replay) run() *linearizability.Violation {
 		unmatched := active[:0]
 		for i, d := range active {
 			// A caller's identity depends only on the auth state.
-			if (changed || i >= firstNew || !isIdentityError(d.err)) && d.matches(state) {
+			if (changed || i >= firstNew || !isIdentityError(d.err)) && d.matches(state, r.authEnabled) {
 				continue
 			}
 			if d.to <= n {
@@ -73,10 +106,12 @@ func (r *replay) run() *linearizability.Violation {
 	}
 }
 
-// matches reports whether state s leads to the same decision.
-func (d *decision) matches(s *model.State) bool {
+// matches reports whether state s leads to the same decision. authEnabled has an element for each
+// state up to s.
+func (d *decision) matches(s *model.State, authEnabled []bool) bool {
 	caller := d.caller
-	if d.running {
+	mayLackLogin := isIdentityError(d.err) && d.login != nil && !d.login.accepted(authEnabled)
+	if d.running && !mayLackLogin {
 		caller = s.StreamCaller(caller)
 	}
 	if isIdentityError(d.err) { // members check the token before the request

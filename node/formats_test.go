@@ -157,6 +157,10 @@ func TestFloor_AFollowerSaysWhyItCannotServe(t *testing.T) {
 	if lines := strings.Join(s.lines[port.Warn], "\n"); !strings.Contains(lines, "upgrade finish") {
 		t.Errorf("its warnings are %q", lines)
 	}
+	c.testMember(1).apply(&pb.InternalRaftRequest{
+		DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{}})
+	c.until("the advice works", func() bool { return s.member.machine.Format() >= format.Floor })
+	s.apply(put("served", 0))
 }
 
 func TestVersions_ARestartDoesNotLogTheRaiseAgain(t *testing.T) {

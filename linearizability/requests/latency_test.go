@@ -12,7 +12,7 @@ import (
 )
 
 func TestCallsAreAnsweredSoonInFaultFreeTimes(t *testing.T) {
-	const late = "an answer comes soon"
+	const late = "a response comes soon"
 	faultFree := linearizability.FaultFreePeriod{From: 100, To: 200, MaxLatency: 10}
 	for _, c := range []struct {
 		name string

@@ -14,8 +14,7 @@ func Register(ctx context.Context, client *clientv3.Client) {
 		if err != nil {
 			continue
 		}
-		if _, err := client.Put(ctx, "/api", "up",
-			clientv3.WithLease(session.Lease())); err == nil {
+		if _, err := client.Put(ctx, "/api", "up", clientv3.WithLease(session.Lease())); err == nil {
 			<-ctx.Done()
 		}
 		session.Close()

@@ -22,7 +22,7 @@ import (
 // caller is the patience of one.
 type caller struct{ gone bool }
 
-// Ended implements Patience.
+// Ended implements core.Cancellation.
 func (c *caller) Ended() error {
 	if c.gone {
 		return errors.New("gone")

@@ -87,8 +87,8 @@ type Status struct {
 	// CompactionHashes are the hashes of the latest compaction revisions, in order. They must not
 	// be modified.
 	CompactionHashes []integrity.CompactionHash
-	// UnhashedRevision is the latest compaction revision that is missing from Points because the
-	// store is large, or 0.
+	// UnhashedRevision is the latest compaction revision that is missing from CompactionHashes
+	// because the store is large, or 0.
 	UnhashedRevision int64
 	// Transfers are the snapshots that this leader is sending.
 	Transfers []transfer.Progress

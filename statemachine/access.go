@@ -27,7 +27,7 @@ type Access struct {
 	tables       *tables
 	user         string
 	roles        []string // nil if unrestricted or err is set
-	unrestricted bool     // authentication is disabled, or the caller is Itself
+	unrestricted bool     // authentication is disabled, or the caller is MemberCaller
 	err          error    // the authentication failure
 }
 

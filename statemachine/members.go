@@ -211,7 +211,8 @@ func pbMembers(members []logentry.MemberInfo) []*pb.Member {
 	return list
 }
 
-// publishMember stores a member's attributes. For an unknown member, the request is a Farewell.
+// publishMember stores a member's attributes. For an unknown member, the request is a
+// DepartureDone.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
 	member, ok := m.members.Get(logentry.MemberInfo{ID: r.GetMember_ID()})
 	if !ok {

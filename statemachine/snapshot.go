@@ -66,9 +66,9 @@ type SnapshotReader struct {
 	// containing them. Such a snapshot is valid only with those files, and only once they are
 	// synced.
 	ReferenceFiles bool
-	// Carry, if not nil, copies each external key-value to other value files, which the snapshot
-	// then references. base is the base of its current delta, or nil. isDelta reports whether the
-	// copy is a delta too.
+	// CopyValues, if not nil, copies each external key-value to other value files, which the
+	// snapshot then references. base is the base of its current delta, or nil. isDelta reports
+	// whether the copy is a delta too.
 	CopyValues func(kv, base []byte) (to store.Extent, isDelta bool, err error)
 	// ReadStored, if not nil, returns a piece's stored form, which the snapshot then contains.
 	ReadStored func(store.Extent) ([]byte, error)

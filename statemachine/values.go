@@ -40,7 +40,7 @@ func (m *Machine) Written(values []store.Unwritten, pieces []store.Extent) {
 	m.store.Written(values, pieces)
 }
 
-// Replaced returns the key-values that were superseded since the last call, for Differ.
+// Replaced returns the key-values that were superseded since the last call, for MarkDelta.
 func (m *Machine) Replaced() []store.Replaced { return m.store.Replaced() }
 
 // MarkDelta records that a key-value is now stored as a delta.
@@ -69,7 +69,7 @@ func (m *Machine) FileUse(file uint32) store.FileUse { return m.store.FileUse(fi
 // Extents returns the live pieces of some files, for Moved. Any goroutine may call it.
 func (v *View) Extents(files ...uint32) []store.Moving { return v.store.Extents(files...) }
 
-// Extents is View.Pieces for a machine that may have no view yet.
+// Extents is View.Extents for a machine that may have no view yet.
 func (m *Machine) Extents(files ...uint32) []store.Moving { return m.store.Extents(files...) }
 
 // Moved records the new locations of pieces.

@@ -24,7 +24,7 @@ type TimedCall struct {
 	// bound.
 	Until int64
 	// Outcome is Answered on success, and Refused if the lease was not found. Requests that
-	// certainly reached no member are omitted, or have Asked set to Forever.
+	// certainly reached no member are omitted, or have Request set to Forever.
 	Outcome linearizability.Outcome
 	// Index and Position are a revocation's log position from its response, or 0.
 	Index    uint64

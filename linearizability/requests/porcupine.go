@@ -27,7 +27,7 @@ type Report struct {
 	// time limit. Skipped ones exceeded a window's size limit.
 	Checked, Undecided, Skipped int
 	// Responses counts the successful responses to clients that a search has confirmed, each once.
-	// Judged also counts operations that were made from the log, or have no response.
+	// Checked also counts operations that were made from the log, or have no response.
 	Responses int
 	// Visualize writes the failing group's history as an HTML page. It is nil without a violation.
 	Visualize func(io.Writer) error

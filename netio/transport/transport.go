@@ -26,7 +26,8 @@ type Config struct {
 	Listeners []net.Listener
 	// URLs are this member's advertised peer URLs, for peers that do not know it yet.
 	URLs []string
-	// MemberListRequest returns the member list for Inquire. It may be nil, or return nothing.
+	// MemberListRequest returns the member list for FetchMemberList. It may be nil, or return
+	// nothing.
 	MemberListRequest func() []byte
 	// HTTPHandler serves HTTP requests on the listeners. If it is nil, such connections are closed.
 	HTTPHandler http.Handler

@@ -43,6 +43,6 @@ func (t *Transport) removeUnlistedPeer(p *peer) {
 	}
 }
 
-// ErrNoAnswer is returned by Inquire if the member has no member list yet, or its build cannot send
-// one.
+// ErrNoAnswer is returned by FetchMemberList if the member has no member list yet, or its build
+// cannot send one.
 var ErrNoAnswer = errors.New("the peer cannot provide the member list")

@@ -2,10 +2,10 @@
 // usable, and advises the operator if not. It also creates and changes the directories of stopped
 // members, for detcdutl.
 //
-// All I/O goes through Machine and Others, so the simulator can test operator actions.
+// All I/O goes through FileSystem and Others, so the simulator can test operator actions.
 //
-// Concurrency: a Start is not safe for concurrent use, except that its metadata files and WaysOn
-// may be used while the member runs. Its methods block.
+// Concurrency: a Start is not safe for concurrent use, except that its metadata files and
+// WithAdvice may be used while the member runs. Its methods block.
 package boot
 
 import (

@@ -57,7 +57,7 @@ type turn struct {
 	// now caches the clock. It is valid if nowValid is set.
 	now      port.Instant
 	nowValid bool
-	// callbacks are the functions that Later has queued.
+	// callbacks are the functions that AfterTurn has queued.
 	callbacks []func()
 	// turnRequested is set if RequestTurn was called since the end of this turn began.
 	turnRequested bool

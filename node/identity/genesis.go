@@ -34,7 +34,7 @@ type Founder struct {
 // Genesis is a bootstrap proposal, which begins a history. The zero value is none.
 type Genesis struct {
 	// Epoch orders competing proposals. It is at least 1. A sole founder has no competitor, so its
-	// epoch records how the history began: see Alone and Forced.
+	// epoch records how the history began: see SingleMemberGenesis and ForcedGenesis.
 	Epoch uint64
 	Base  Base
 	// Founders are a majority of the initial members, sorted by id.

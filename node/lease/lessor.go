@@ -167,7 +167,8 @@ const (
 	// Renewed means that the lease has its full TTL again.
 	Renewed
 	// Clear means that the log may hold a checkpoint, with which a later leader would expire the
-	// lease early. A checkpoint of 0 must be applied before the renewal: see Clearing and Cleared.
+	// lease early. A checkpoint of 0 must be applied before the renewal: see BeginReset and
+	// FinishReset.
 	Clear
 )
 
@@ -211,7 +212,7 @@ func (l *Lessor) Hold(now port.Instant, id int64) {
 func (l *lease) expiry() port.Instant { return max(l.deadline, l.heldUntil) }
 
 // BeginReset begins a checkpoint reset: the caller then proposes a checkpoint of 0. It returns a
-// token for Cleared, or 0 if a reset is already pending.
+// token for FinishReset, or 0 if a reset is already pending.
 func (l *Lessor) BeginReset(id int64) (token uint64) {
 	e := l.leases[id]
 	if e == nil || e.resetToken != 0 {

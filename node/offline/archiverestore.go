@@ -28,7 +28,7 @@ type BucketReader struct {
 	Direct port.Bucket
 	// Progress, unless nil, is called before each object is read.
 	Progress func(archive.Object)
-	// Passed, unless nil, is called for each bad object that is skipped in favor of others.
+	// OnSkip, unless nil, is called for each bad object that is skipped in favor of others.
 	OnSkip func(*ObjectError)
 	// Branch selects a branch of a series that has forked: see ForkError.
 	Branch string

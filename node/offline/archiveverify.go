@@ -184,7 +184,7 @@ func (v *verifier) replayTo(r *backupReplay, bases []archive.Object, untilMatch 
 		}
 		v.matched[o] = true
 		v.Hashes++
-		if prevMismatch != nil { // a restore can replay past that segment, so it stays in Spans
+		if prevMismatch != nil { // a restore can replay past that segment, so it stays in Intervals
 			v.Bad = append(v.Bad, &ObjectError{prevMismatch.Object, fmt.Errorf("%w. That leader was "+
 				"wrong: restore points from %v on are usable", prevMismatch.Err, o.Point)})
 		}

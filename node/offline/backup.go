@@ -105,7 +105,7 @@ func (c *NewCluster) resetCluster(machine *statemachine.Machine) {
 	machine.RecoverAsNew(initial.Members, initial.ConfState)
 	machine.Rebase(initial.Index, initial.Term)
 	machine.ResetClusterIdentity([]byte(c.tokenKey(machine.Publish())))
-	skip, _ := c.skip(machine.Revision()) // Beginning.check reports the error
+	skip, _ := c.skip(machine.Revision()) // RestoreHooks.check reports the error
 	machine.SkipRevisions(skip)
 }
 

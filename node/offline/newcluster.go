@@ -42,7 +42,7 @@ func SetInitialState(state *statemachine.Imported, members []core.Peer) {
 
 // WriteInitialData writes a member's initial state to the empty disks of to. build creates the
 // state, and streams its large values to the member's value files. The machine cannot read those
-// values after WriteBeginning returns.
+// values after WriteInitialData returns.
 func WriteInitialData(config core.Config, to node.Ports, build func(store.External) (*statemachine.Machine, error)) (err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return err

@@ -19,8 +19,9 @@ type Registry struct {
 
 	markedRev    atomic.Int64 // publishedRev, stored after all affected interests are woken
 	publishedRev int64        // revision of the last published view
-	scannedRev   int64        // last revision scanned by Look; meaningless while below publishedRev
-	view         *statemachine.View
+	// last revision scanned by ScanBeforeCompaction; meaningless while below publishedRev
+	scannedRev int64
+	view       *statemachine.View
 	// authState is that of the last published view.
 	authState authState
 
@@ -67,7 +68,7 @@ var markRegistryRestored = mark.New("a snapshot replaces the state while clients
 // the first unpublished revision on, and each stream determines which events its watchers missed.
 // Every interest is also marked at the first publication, so that no turn scans a whole log, and if
 // a compaction has removed some of the new events. The last case can cancel watches that missed
-// nothing. The member avoids it by calling Look before it applies a compaction.
+// nothing. The member avoids it by calling ScanBeforeCompaction before it applies a compaction.
 //
 // If users or roles have changed, Publish notifies the streams, which reauthorize their watches.
 func (h *Registry) Publish(v *statemachine.View, restored bool) {
@@ -126,11 +127,11 @@ var markLookTwice = mark.New("two compactions are applied in one turn")
 
 // ScanBeforeCompaction records which interests match the newest events, before a compaction hides
 // these events from Publish. It neither marks nor wakes interests. changes returns the events from
-// a revision up to head. The member calls Look within a turn, and must not attach an interest until
-// that turn has published.
+// a revision up to head. The member calls ScanBeforeCompaction within a turn, and must not attach
+// an interest until that turn has published.
 //
-// Look is called between two requests of one Raft entry. Entries cannot simply end at a compaction,
-// because older members do not end them there.
+// ScanBeforeCompaction is called between two requests of one Raft entry. Entries cannot simply end
+// at a compaction, because older members do not end them there.
 func (h *Registry) ScanBeforeCompaction(changes func(from int64) (mvcc.EventIterator, error), head int64) {
 	markLookTwice.HitIf(h.scannedRev > h.publishedRev)
 	if h.publishedRev == 0 {
@@ -199,7 +200,7 @@ func (h *Registry) wake() {
 
 // Attach registers i, to be marked for every matching event with a main revision of at least from.
 // If such events are already published, i is marked at once. Attach panics if i is already
-// attached, or if it is called between Look and Publish.
+// attached, or if it is called between ScanBeforeCompaction and Publish.
 func (h *Registry) Attach(i *WatchedRange, from int64) {
 	switch {
 	case i.set != nil:

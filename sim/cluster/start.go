@@ -106,7 +106,7 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(url string) bool { return slices.Contains(b, url) })
 }
 
-// OpenDir opens the data directory that the flags name. fresh is datadir.Options.Anew.
+// OpenDir opens the data directory that the flags name. fresh is datadir.Options.IgnoreOldFiles.
 func (s *Replica) OpenDir(fresh bool) (*datadir.Dir, error) {
 	return datadir.Open(s.Host.Tree(), s.Flags.DataDir, datadir.Options{
 		WALDir: s.Flags.WALDir, WALPath: s.Flags.WALDir, IgnoreOldFiles: fresh,

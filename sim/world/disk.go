@@ -35,7 +35,7 @@ type Disk struct {
 	ErrorRate int
 	// FailSite, if not nil, decides whether an operation in a lane's job fails with an I/O error.
 	FailSite func(Site) bool
-	// Spare, if not 0, overrides the result of Room. If it is negative, Room fails.
+	// Spare, if not 0, overrides the result of FreeSpace. If it is negative, FreeSpace fails.
 	Spare int64
 
 	host *Host
@@ -258,7 +258,7 @@ func (d *Disk) hasSpace(n int64) bool {
 	return d.Used()+n <= d.limit
 }
 
-// Tight makes Room report no free space. Writes still succeed.
+// Tight makes FreeSpace report no free space. Writes still succeed.
 func (d *Disk) Tight(tight bool) { d.reportsFull = tight }
 
 // FreeSpace returns the free space in bytes.

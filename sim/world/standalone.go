@@ -9,7 +9,7 @@ import (
 // This file supports tests of on-disk data, which need no cluster. They use a standalone disk,
 // inject an error or crash at each operation in turn, and check the result.
 
-// NewDisk returns an empty disk in its own world. Its Room method fails.
+// NewDisk returns an empty disk in its own world. Its FreeSpace method fails.
 func NewDisk() *Disk {
 	d := New(0, nil).AddHost(1, 0).Disk("")
 	d.Spare = -1

@@ -17,8 +17,8 @@ type TraceID [16]byte
 // String formats the ID as in a W3C header.
 func (t TraceID) String() string { return hex.EncodeToString(t[:]) }
 
-// Attach records the trace ID in a request, after Caller.Sign. NewBatch removes it again. Note does
-// nothing for the zero ID.
+// Attach records the trace ID in a request, after Caller.Sign. NewBatch removes it again. Attach
+// does nothing for the zero ID.
 func (t TraceID) Attach(r *pb.InternalRaftRequest) {
 	if t == (TraceID{}) {
 		return
@@ -46,7 +46,7 @@ func TraceOf(data []byte) (id TraceID) {
 	return id
 }
 
-// extractTrace removes the ID that Note recorded in r. A batch belongs to the trace of its first
+// extractTrace removes the ID that Attach recorded in r. A batch belongs to the trace of its first
 // traced request.
 func (e *Proposal) extractTrace(r *pb.InternalRaftRequest) {
 	if r.Header == nil || r.Header.ID == 0 && r.ID == 0 {

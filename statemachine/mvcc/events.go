@@ -39,7 +39,7 @@ type EventIterator struct {
 	view     *View
 	found    []*store.Version // the result of a search by key; if nil, positions refer to the log
 	pos, end int64
-	wasted   int // see Vain
+	wasted   int // see Skipped
 }
 
 // Events iterates over the changes from a main revision on. There are none if the revision is in

@@ -13,7 +13,8 @@ import (
 type Catalog struct {
 	// History is the name of the series.
 	History string
-	// FullBackups are the full backups, Logs the log segments, and Etcds the etcd snapshot files.
+	// FullBackups are the full backups, Logs the log segments, and EtcdSnapshots the etcd snapshot
+	// files.
 	FullBackups, Logs, EtcdSnapshots []Object
 }
 
@@ -118,7 +119,7 @@ func (c *Catalog) MissingAfter(index uint64) (missing uint64) {
 	return missing
 }
 
-// RestorableInterval is a restorable interval of a backup series. Spans are separated by gaps.
+// RestorableInterval is a restorable interval of a backup series. Intervals are separated by gaps.
 type RestorableInterval struct {
 	From, To Point
 	// FullBackups are its full backups. The first is at From.
@@ -178,7 +179,8 @@ func (c *Catalog) Crossings(measure func(Point) int64, value, slack int64) (afte
 type Summary struct {
 	// FullBackup and Etcd are the newest objects of their kinds, or zero.
 	FullBackup, Etcd Object
-	// Tip is the last point restorable from Base. LogStored is the size of the segments up to it.
+	// Tip is the last point restorable from FullBackup. LogStored is the size of the segments up to
+	// it.
 	Tip       Point
 	LogStored int64
 	// Highest is the last entry in any object.

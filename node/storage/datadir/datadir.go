@@ -86,8 +86,8 @@ type Dir struct {
 }
 
 // Open opens and locks the data directory at path, and creates it if necessary. It returns
-// ErrStockEtcd, ErrFormat, ErrNote, ErrWALPlace, or an error of Lock or the file system. After an
-// error nothing is locked.
+// ErrStockEtcd, ErrFormat, ErrNote, ErrWALLocation, or an error of Lock or the file system. After
+// an error nothing is locked.
 func Open(base Files, path string, o Options) (_ *Dir, err error) {
 	fsys := files{base}
 	kept, err := fsys.finishTakeover(path)
@@ -242,7 +242,7 @@ func (d *Dir) HasRun() bool { return d.stored.HasRun }
 func (d *Dir) PredatesWatermark() bool { return !d.stored.Recorded }
 
 // locateWAL returns the directory of the WAL segments, below walDir if that is set. It fails with
-// ErrWALPlace if that directory has no segments, and the WAL was last elsewhere.
+// ErrWALLocation if that directory has no segments, and the WAL was last elsewhere.
 func (fsys files) locateWAL(path, walDir string, l layout) (string, error) {
 	stored := l.format
 	dir, err := fsys.resolveWALPath(path, walDir)
@@ -313,7 +313,7 @@ func WALDirOf(fsys Files, path string) string {
 	return l.format.WALDir
 }
 
-// ForgetWALLocation makes a directory that Open has refused with ErrWALPlace expect its WAL at
+// ForgetWALLocation makes a directory that Open has refused with ErrWALLocation expect its WAL at
 // walDir, or inside if that is empty. FORMAT still records that a member has run, so only an
 // Exchange can give the directory a new WAL. The caller must have checked that no WAL with entries
 // is left.

@@ -14,7 +14,7 @@ import (
 // block. The member handles this like any stalled disk: it acknowledges nothing, transfers
 // leadership, and serves the reads that it can.
 //
-// The zero value is ready for use. A Home is not safe for concurrent use.
+// The zero value is ready for use. A DirMonitor is not safe for concurrent use.
 type DirMonitor struct {
 	files map[OpenFile]struct{}
 	// dir is the disk's directory while files are open.
@@ -29,7 +29,7 @@ type DirMonitor struct {
 // DirHandle is an open directory handle. Its inode number cannot be reused, so a replacement at its
 // path is detectable.
 type DirHandle interface {
-	// Holds reports the state of the directory's path. If in doubt, it returns Itself.
+	// Holds reports the state of the directory's path. If in doubt, it returns PathSame.
 	Holds() PathState
 	Close()
 }
@@ -55,12 +55,13 @@ type OpenFile interface {
 }
 
 // ErrFilesMissing means that a member's files are no longer as it left them: they were deleted,
-// moved, unmounted, replaced or mounted over, or its WAL was truncated. The errors of Look wrap it.
+// moved, unmounted, replaced or mounted over, or its WAL was truncated. The errors of a check wrap
+// it.
 var ErrFilesMissing = errors.New(
 	"its files may lack the latest writes, so save a snapshot before you " +
 		"stop the member")
 
-// Errors of Look.
+// Errors of a check.
 var (
 	ErrMissing = fmt.Errorf("its directory was deleted, moved or unmounted; put it back, and "+
 		"the member resumes; %w", ErrFilesMissing)

@@ -184,7 +184,8 @@ func FindNotes(fsys Files, path string) string {
 const NestedName = "detcd"
 
 // HoldsMember reports whether path has the data of a detcd or etcd member, or shows that it once
-// had. Unlike Used, it ignores another program's files, and those of a failed first start.
+// had. Unlike CheckMemberDir, it ignores another program's files, and those of a failed first
+// start.
 func HoldsMember(base Files, path string) bool {
 	fsys := files{base}
 	member := filepath.Join(path, MemberName)

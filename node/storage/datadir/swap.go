@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 )
 
-// An exchange replaces the data in a directory. The new data is staged beside the old (Fresh).
+// An exchange replaces the data in a directory. The new data is staged beside the old (Staging).
 // Exchange then moves the old data aside, deleting nothing, and the new data into place. After a
 // crash, the next Open finishes the exchange.
 //

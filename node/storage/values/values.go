@@ -6,7 +6,7 @@
 // The caller decides which values to store, and which are garbage. It copies the live pieces out of
 // a mostly dead file, and removes the file once no snapshot references it.
 //
-// Concurrency: any goroutine may call ReadPiece, ReadPacked, Unpack, StoredReader, Reaches, List
+// Concurrency: any goroutine may call ReadExtent, ReadPacked, Unpack, StoredReader, HasSize, List
 // and Rescue. The other methods have one caller at a time, and may run concurrently with reads.
 //
 // # Format

@@ -53,9 +53,9 @@ func (e syncError) Is(target error) bool {
 	return target != port.ErrNoSpace && errors.Is(e.error, target)
 }
 
-// Write appends values. It returns their locations, and which of them are deltas that need Like to
-// be read. They are readable at once, and durable after Sync. plain disables compression and delta
-// encoding.
+// Write appends values. It returns their locations, and which of them are deltas that need
+// DeltaBase to be read. They are readable at once, and durable after Sync. plain disables
+// compression and delta encoding.
 //
 // After an error, no value of this call is stored, and earlier values remain.
 func (f *Files) Write(values []Value, plain bool) (

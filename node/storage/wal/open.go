@@ -87,7 +87,7 @@ func (f *Opened) Close() error {
 }
 
 // Begin opens the WAL for writing, and creates the first segment if needed. On return, the
-// recovered state and the new incarnation are durable. Found must not be used afterwards.
+// recovered state and the new incarnation are durable. Opened must not be used afterwards.
 func (f *Opened) Begin() (*Log, error) {
 	re := f.replay
 	l := &Log{disk: f.disk, id: f.id, minSegmentBytes: roundUp(space.MinSegment(f.options.SegmentBytes)), segments: append(f.history, re.segments...), state: re.state,

@@ -18,7 +18,7 @@ const (
 // Verdict is the status code of a handshake.
 type Verdict uint8
 
-// Verdicts. All except Welcome and URLsRequested are rejections.
+// Verdicts. All except Accepted and URLsRequested are rejections.
 const (
 	Accepted Verdict = iota
 	// WrongCluster: the dialer belongs to another cluster.
@@ -114,8 +114,8 @@ func (g Handshake) isMemberListRequest() bool {
 type Self struct {
 	ID      port.MemberID
 	Cluster uint64
-	// ServesMemberList is set if it serves the member list. Replaces is set if it replaces members
-	// that have lost their data.
+	// ServesMemberList is set if it serves the member list. ServesReplacement is set if it replaces
+	// members that have lost their data.
 	ServesMemberList, ServesReplacement bool
 }
 

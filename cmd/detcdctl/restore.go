@@ -35,7 +35,7 @@ Keys are reattached to their leases. A key whose lease has expired or was revoke
 Kubernetes: stop kube-controller-manager first, unless you restore a single object. Each object is
 written in its own transaction. See docs/undo.md for restoring a namespace.
 
---revision and --to are aliases of --to-revision and --to-time. To restore a backup, use detcdutl.
+To restore a backup, use detcdutl.
 
 See also: find, history, blame.`
 

@@ -147,7 +147,7 @@ func testRestoreKubeNamespace(u undoing) {
 	u.do(clientv3.OpPut(kubeDefaultPrefix+kubeControllerLease, aLease(1)))
 	begun := u.do(clientv3.OpPut(shop, terminating))
 	u.do(clientv3.OpDelete(kubeDefaultPrefix + "pods/shop/a"))
-	late := fmt.Sprint("--revision=", u.do(clientv3.OpPut(shop, terminating+" ")))
+	late := fmt.Sprint("--to-revision=", u.do(clientv3.OpPut(shop, terminating+" ")))
 	u.do(clientv3.OpDelete(kubeDefaultPrefix + "pods/shop/b"))
 	u.refused("Restore its key", pods...)
 	u.do(clientv3.OpDelete(shop))

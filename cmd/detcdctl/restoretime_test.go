@@ -66,7 +66,7 @@ func TestWritesBefore(t *testing.T) {
 func nextSecond() string {
 	next := time.Now().Truncate(time.Second).Add(time.Second)
 	time.Sleep(time.Until(next))
-	return "--to=" + next.Format(time.RFC3339)
+	return "--to-time=" + next.Format(time.RFC3339)
 }
 
 func TestRestore_ToATime(t *testing.T) {

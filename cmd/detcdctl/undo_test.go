@@ -154,7 +154,7 @@ func testRestoreDeletedPrefix(u undoing) {
 	want := u.state("app")
 	u.do(clientv3.OpDelete("app/", clientv3.WithPrefix()))
 	u.do(clientv3.OpPut("app/later", "1"), clientv3.OpPut("app/00007", "changed"))
-	revision := fmt.Sprintf("--revision=%d", before)
+	revision := fmt.Sprintf("--to-revision=%d", before)
 
 	gone := u.state("app")
 	if out := u.ctl("restore", "app/", "--prefix", revision, "--dry-run", "--keys-only"); !strings.HasPrefix(out, "+ app/00000\n+ app/00001\n") || !strings.Contains(out, "\n~ app/00007\n+ app/00008\n") ||
@@ -235,7 +235,7 @@ func testRestoreLeases(u undoing) {
 		u.Fatal(err)
 	}
 	u.do(clientv3.OpDelete("l/lives"), clientv3.OpPut("l/free", "1", clientv3.WithLease(lives)), clientv3.OpPut("l/again", "2", clientv3.WithLease(lives)))
-	revision := fmt.Sprintf("--revision=%d", before)
+	revision := fmt.Sprintf("--to-revision=%d", before)
 	out := u.ctl("restore", "l/", "--prefix", revision, "--keys-only")
 	want := fmt.Sprintf("~ l/free (without a lease)\n+ l/lives (with lease %016x)\n! l/again stays as it is: lease %016x has ended\n! l/ends stays as it is: lease %016x has ended\n", lives, ends, ends)
 	if !strings.HasPrefix(out, want) {
@@ -287,12 +287,12 @@ func testRestoreSaysWhyNothingChanges(u undoing) {
 	u.do(clientv3.OpDelete("app/a"))
 	u.do(clientv3.OpPut("new", "1"))
 	for args, want := range map[string]string{
-		"app/ --revision=2":             "add --prefix",
-		"app/ --prefix --to-revision=3": "To undo a deletion, restore a revision before it",
-		"app/* --revision=2":            "pass a pattern with --match",
-		"--match=pp/* --revision=2":     "must match the whole key",
-		"same --revision=2":             "the same as at revision 2",
-		"new --keep-new --revision=2":   "--keep-new keeps them",
+		"app/ --to-revision=2":           "add --prefix",
+		"app/ --prefix --to-revision=3":  "To undo a deletion, restore a revision before it",
+		"app/* --to-revision=2":          "pass a pattern with --match",
+		"--match=pp/* --to-revision=2":   "must match the whole key",
+		"same --to-revision=2":           "the same as at revision 2",
+		"new --keep-new --to-revision=2": "--keep-new keeps them",
 	} {
 		words := strings.Fields("restore " + args)
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS="+u.address, "ETCDCTL_COMMAND_TIMEOUT=1m")

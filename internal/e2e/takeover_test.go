@@ -191,8 +191,8 @@ func TestGuard_KeepsStockEtcdAway(t *testing.T) {
 	}
 }
 
-// A directory of an earlier build gets member/snap/db once that build can't come back, not before.
-func TestGuard_MovesWhenTheFormatIsRaised(t *testing.T) {
+// A directory from before format 13 gets member/snap/db at its first start, even without a quorum.
+func TestGuard_MovesAtTheFirstStart(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
@@ -201,20 +201,14 @@ func TestGuard_MovesWhenTheFormatIsRaised(t *testing.T) {
 	snap := filepath.Join(m.dir, "member", "snap")
 	noError(t, errors.Join(os.MkdirAll(filepath.Dir(snap), 0o700),
 		os.WriteFile(snap, []byte(datadir.GuardText), 0o600)))
-	moved := func() error {
-		_, err := os.Stat(filepath.Join(snap, "db"))
-		return err
-	}
-	m.start() // without a quorum the format stays the oldest
+	m.start()
 	eventually(t, "it waits for its peers", func() error {
 		if !strings.Contains(m.logText(), "waiting for more peers to respond") {
 			return errors.New("not in its log")
 		}
 		return nil
 	})
-	if moved() == nil {
-		t.Fatal("the guard has moved, and an earlier build may still come back")
+	if _, err := os.Stat(filepath.Join(snap, "db")); err != nil {
+		t.Error("the guard has not moved:", err)
 	}
-	c.members[2].start()
-	eventually(t, "the guard moves", moved)
 }

@@ -157,8 +157,12 @@ func TestFloor_AFollowerSaysWhyItCannotServe(t *testing.T) {
 	if lines := strings.Join(s.lines[port.Warn], "\n"); !strings.Contains(lines, "upgrade finish") {
 		t.Errorf("its warnings are %q", lines)
 	}
-	c.testMember(1).apply(&pb.InternalRaftRequest{
-		DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{}})
+	// This leader cannot read the floor, so only the advice to upgrade it applies.
+	for _, other := range c.members[:2] {
+		other.kill()
+		other.known = format.Newest
+		other.open()
+	}
 	c.until("the advice works", func() bool { return s.member.machine.Format() >= format.Floor })
 	s.apply(put("served", 0))
 }

@@ -48,7 +48,7 @@ func pack(t *testing.T) map[string]string {
 		output(t, "install", "-D", os.DevNull, path)
 	}
 	output(t, "make", "packages", "archives", "DIST="+dist, "ARCHES=amd64", "ARCHIVED=linux-amd64",
-		"--old-file=shares", "--old-file="+filepath.Join(dist, "linux-amd64"))
+		"--old-file=_shares", "--old-file="+filepath.Join(dist, "linux-amd64"))
 	files := map[string]string{}
 	for _, ext := range []string{"deb", "rpm", "tar.gz"} {
 		found, _ := filepath.Glob(filepath.Join(dist, "*."+ext))

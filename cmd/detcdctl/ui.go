@@ -143,13 +143,18 @@ func (f *failoverConn) currentConn() (*grpc.ClientConn, uint32) {
 	return f.clients[int(index)%len(f.clients)].ActiveConnection(), index
 }
 
-// handleError fails over to the next endpoint if the one at index is unavailable. A connection
-// that is not ready proves nothing: a member without quorum makes its clients reconnect.
-// handleError rewords gRPC's connection errors for the web UI.
-func (f *failoverConn) handleError(index uint32, err error) error {
+// failoverTimeout limits how long the search for another endpoint delays an error.
+const failoverTimeout = 2 * time.Second
+
+// handleError fails over if the endpoint at index is unavailable, but only to one that responds:
+// a member without quorum fails calls too, and may be the last that runs. handleError rewords
+// gRPC's connection errors for the web UI.
+func (f *failoverConn) handleError(ctx context.Context, index uint32, err error) error {
 	c := f.clients[int(index)%len(f.clients)]
-	if status.Code(err) == codes.Unavailable {
-		f.current.CompareAndSwap(index, index+1)
+	if status.Code(err) == codes.Unavailable && len(f.clients) > 1 && f.current.Load() == index {
+		ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
+		defer cancel()
+		f.selectEndpoint(ctx, index+1)
 	}
 	reason, broken := connectionError(err)
 	if !broken && !isConnectionLost(err) {
@@ -162,21 +167,20 @@ func (f *failoverConn) handleError(index uint32, err error) error {
 	return status.Errorf(codes.Unavailable, "%s does not answer: %s", c.Endpoints()[0], reason)
 }
 
-// currentEndpointHeadStart is how long selectEndpoint delays probing the other endpoints.
-const currentEndpointHeadStart = 300 * time.Millisecond
+// preferredEndpointHeadStart is how long selectEndpoint delays probing the other endpoints.
+const preferredEndpointHeadStart = 300 * time.Millisecond
 
-// selectEndpoint switches to the first endpoint that responds, preferring the current one. Hung
+// selectEndpoint switches to the first endpoint that responds, preferring the one at index. Hung
 // members keep their connections, and probing several in sequence would take too long.
-func (f *failoverConn) selectEndpoint(ctx context.Context) {
+func (f *failoverConn) selectEndpoint(ctx context.Context, index uint32) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	index := f.current.Load()
 	var wg sync.WaitGroup
 	var first sync.Once
 	for i := range uint32(len(f.clients)) {
 		wg.Go(func() {
 			select {
-			case <-time.After(time.Duration(min(i, 1)) * currentEndpointHeadStart):
+			case <-time.After(time.Duration(min(i, 1)) * preferredEndpointHeadStart):
 			case <-ctx.Done():
 				return
 			}
@@ -207,7 +211,7 @@ func (f *failoverConn) switchTo(index uint32, conn *grpc.ClientConn) {
 // Invoke implements grpc.ClientConnInterface.
 func (f *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if method == pb.Maintenance_Status_FullMethodName && len(f.clients) > 1 {
-		f.selectEndpoint(ctx) // the web UI polls Status
+		f.selectEndpoint(ctx, f.current.Load()) // the web UI polls Status
 	}
 	if slices.Contains(uiReads, method) {
 		// The moves are limited, as an expensive read may slow down each member that it reaches.
@@ -218,7 +222,7 @@ func (f *failoverConn) Invoke(ctx context.Context, method string, args, reply an
 		}
 	}
 	conn, index := f.currentConn()
-	return f.handleError(index, conn.Invoke(ctx, method, args, reply, opts...))
+	return f.handleError(ctx, index, conn.Invoke(ctx, method, args, reply, opts...))
 }
 
 // tryRead makes a call at the current endpoint. It reports whether switchTo has canceled it.
@@ -235,12 +239,12 @@ func (f *failoverConn) tryRead(
 	if err != nil && attempt.Err() != nil && ctx.Err() == nil {
 		return true, nil
 	}
-	return false, f.handleError(index, err)
+	return false, f.handleError(ctx, index, err)
 }
 
 // NewStream implements grpc.ClientConnInterface.
 func (f *failoverConn) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	conn, index := f.currentConn()
 	stream, err := conn.NewStream(ctx, d, method, opts...)
-	return stream, f.handleError(index, err)
+	return stream, f.handleError(ctx, index, err)
 }

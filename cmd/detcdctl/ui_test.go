@@ -82,33 +82,48 @@ func TestUI_ServesItsOwnPageOnly(t *testing.T) {
 	}
 }
 
-// The page is told in plain words that its member is gone, and the next request goes to another.
-// Only the status probe leaves one that is still connecting: it may be the last that works.
+// The page is told in plain words that its member is gone, and the next request goes to one that
+// responds.
 func TestUI_GoesOnFromAMemberThatIsGone(t *testing.T) {
 	gone := refusing(t)
 	hanging, _ := endpoint(t) // nobody accepts
 	defer hanging.Close()
 	there := answering(t, map[string][]proto.Message{"/etcdserverpb.KV/Range": {&pb.RangeResponse{}}})
 	servers := failoverConnTo(t, gone, hanging.Addr().String(), there)
-	ask := func(waitLimit time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
-		defer cancel()
-		_, err := pb.NewKVClient(servers).Range(ctx, &pb.RangeRequest{})
-		return err
-	}
 	want := gone + " does not answer: it is down or unreachable"
-	if got := status.Convert(ask(time.Minute)).Message(); got != want {
+	if got := status.Convert(readAsThePage(t, servers)).Message(); got != want {
 		t.Errorf("the page is told %q", got)
 	}
-	for range 2 {
-		if err := ask(100 * time.Millisecond); status.Code(err) != codes.DeadlineExceeded {
-			t.Errorf("of a member that hangs: %v", err)
-		}
-	}
-	probeAsThePage(t, servers)
-	if err := ask(5 * time.Second); err != nil {
+	if err := readAsThePage(t, servers); err != nil {
 		t.Errorf("the third member is not asked: %v", err)
 	}
+}
+
+// A member without quorum fails some calls. That must not send the next one to a peer that hangs.
+func TestUI_StaysAtTheLastMemberThatResponds(t *testing.T) {
+	alone, _ := endpoint(t)
+	serve(t, alone, func(_ any, s grpc.ServerStream) error {
+		if method, _ := grpc.MethodFromServerStream(s); method == pb.KV_Txn_FullMethodName {
+			return status.Error(codes.Unavailable, "etcdserver: no leader")
+		}
+		return s.SendMsg(new([]byte))
+	})
+	hanging, _ := endpoint(t) // nobody accepts
+	defer hanging.Close()
+	servers := failoverConnTo(t, alone.Addr().String(), hanging.Addr().String())
+	if _, err := pb.NewKVClient(servers).Txn(t.Context(), &pb.TxnRequest{}); err == nil {
+		t.Fatal("the write succeeds")
+	}
+	if err := readAsThePage(t, servers); err != nil {
+		t.Errorf("the read after the failed write: %v", err)
+	}
+}
+
+func readAsThePage(t *testing.T, servers *failoverConn) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	_, err := pb.NewKVClient(servers).Range(ctx, &pb.RangeRequest{})
+	return err
 }
 
 // A read follows the status probe away from a member that hangs. A write stays there, as it may

@@ -1,6 +1,6 @@
 // The outage banner of every view: the problem, the remedy, and links to other members.
 import { useEffect, useState } from 'preact/hooks';
-import { type Activity } from './activity';
+import { type Activity, type Verdict } from './activity';
 import { asksForLogin, own } from './api';
 import { duration } from './bytes';
 import { members, type Outage, status } from './health';
@@ -8,6 +8,8 @@ import { useAsked } from './parts';
 
 /** The states of a verdict that explain why a call that needs a quorum gets no response. */
 const explaining = ['split', 'no_quorum', 'degraded'];
+/** How long a verdict outlasts failed or late calls, in milliseconds. Outages cause both. */
+const verdictLifetime = 15_000;
 
 export function Banner({ outage }: { outage: Outage }) {
   const [now, tick] = useState(Date.now());
@@ -16,9 +18,16 @@ export function Banner({ outage }: { outage: Outage }) {
     return () => clearInterval(timer);
   }, []);
   const silent = outage.kind === 'silent';
-  const { data, error } = useAsked(async (stop) => (silent || asksForLogin.value ? null
-    : own<Activity>('activity', { seconds: 1, others: true }, stop)), [silent], 1000);
-  const verdict = !error && explaining.includes(data?.verdict?.state ?? '') && data?.verdict;
+  const [last, setLast] = useState<{ verdict?: Verdict; at: number }>({ at: 0 });
+  // The call waits for the peers, so it must outlast the changes between silent and alone.
+  useAsked(async (stop) => {
+    if (asksForLogin.value) return;
+    const limit = AbortSignal.any([stop, AbortSignal.timeout(verdictLifetime)]);
+    const activity = await own<Activity>('activity', { seconds: 1, others: true }, limit);
+    setLast({ verdict: activity?.verdict, at: Date.now() });
+  }, [], 1000);
+  const current = !silent && !asksForLogin.value && now - last.at < verdictLifetime;
+  const verdict = current && explaining.includes(last.verdict?.state ?? '') && last.verdict;
   const me = members.value.find((m) => m.ID === status.value?.header.member_id);
   const who = me?.name ? `member ${me.name}` : 'this member';
   // Screen readers must not announce the time every second.

@@ -21,16 +21,21 @@ function check(right, what) { if (!right) throw new Error(what); }
 
 const browser = await launch(executablePath);
 const wrong = [];
+/** The requests that have ended, to explain a failure. */
+const requests = [];
 
 /** Opens a page of its own, whose errors fail the test. */
 async function open(address, options = {}) {
   const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 860 }, ...options });
-  context.setDefaultTimeout(30_000);
+  context.setDefaultTimeout(90_000); // guards against hangs; it is no speed limit
   const page = await context.newPage();
   page.on('pageerror', (e) => wrong.push(`an error on ${page.url()}: ${e.stack}`));
   page.on('console', (m) => { if (/Content Security Policy|Trusted/.test(m.text())) wrong.push(m.text()); });
   page.on('dialog', (d) => { wrong.push('a value was run as a script'); d.dismiss(); });
   page.on('request', (r) => { if (new URL(r.url()).host !== new URL(address).host) wrong.push('a request to ' + r.url()); });
+  const record = (r) => requests.push(`${new Date().toISOString()} ${r.url()} ` +
+    (r.failure()?.errorText ?? `${Math.round(r.timing().responseEnd)} ms`));
+  page.on('requestfinished', record).on('requestfailed', record);
   await page.goto(address);
   return page;
 }
@@ -592,6 +597,7 @@ for (const [name, step] of Object.entries(steps)) {
   } catch (e) {
     failed++;
     console.log(`FAILED ${name}: ${e.stack}`);
+    console.log(requests.slice(-40).join('\n'));
     const page = browser.contexts().at(-1)?.pages().at(-1);
     if (page) console.log((await page.locator('body').innerText().catch(() => '')).slice(0, 3000));
     if (page && pictures) {

@@ -14,16 +14,12 @@ JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
 sim-test: ## simulate the fixed set of seeds
 	GOGC=400 $(GOTEST) $(ALL) ./sim
 
-# Go's size-specialized allocator makes long runs a few percent faster. The variable is empty if Go
-# lacks it.
-FAST_ALLOC = $(shell GOEXPERIMENT=sizespecializedmalloc $(GO) env GOEXPERIMENT 2>/dev/null)
-
 # The profile is not named default.pgo, or each plain build would recompile all imports with it.
 # That pays only for long runs.
 PROFILE := cmd/detcd-sim/soak.pgo
 
 soak: ## simulate many seeds on all cores (SEEDS=1000); save those with rare coverage in tmp/rare-seeds
-	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run -pgo=$(PROFILE) ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
+	$(GO) run -pgo=$(PROFILE) ./cmd/detcd-sim -seeds=$(SEEDS) -rare=tmp/rare-seeds
 
 fingerprints: ## check that 300 seeds and all plans run as at a commit (BASE=HEAD, SEEDS=300)
 	@$(GO) run ./internal/tools/fingerprints -base=$(or $(BASE),HEAD) \
@@ -33,7 +29,7 @@ coverage: ## list the statements of the core that 500 seeds do not reach; fail b
 	@$(GO) run ./internal/tools/coverage $(COVERAGE)
 
 sim-profile: ## regenerate the simulator's PGO profile
-	GOEXPERIMENT=$(FAST_ALLOC) $(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=$(PROFILE) >/dev/null
+	$(GO) run ./cmd/detcd-sim -batch -seeds=400 -profile=$(PROFILE) >/dev/null
 
 # The playground and `detcd-sim replay` use -trimpath too, so they share these compiled packages.
 WASM_FLAGS := -trimpath $(TAGS)

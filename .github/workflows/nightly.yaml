@@ -25,7 +25,7 @@ jobs:
         run: |
           mkdir "$RUNNER_TEMP/etcd"
           go -C "$RUNNER_TEMP/etcd" mod init stock
-          go -C "$RUNNER_TEMP/etcd" get go.etcd.io/etcd/server/v3@v3.7.3
+          go -C "$RUNNER_TEMP/etcd" get go.etcd.io/etcd/server/v3@v3.7.5
           go -C "$RUNNER_TEMP/etcd" build -o "$PWD/bin/etcd" go.etcd.io/etcd/server/v3
           git worktree add "$RUNNER_TEMP/old" e0b3f8e9
           go -C "$RUNNER_TEMP/old" build -o "$PWD/bin/old" ./cmd/detcd
@@ -104,7 +104,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - uses: actions/setup-node@v5
-        with: {node-version: 22}
+        with: {node-version: 26}
       - run: sudo env "PATH=$PATH" CI=true GOFLAGS=-buildvcs=false make displays-test # mounts a small disk
   s3:
     runs-on: ubuntu-latest
@@ -156,7 +156,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - uses: actions/setup-node@v5
-        with: {node-version: 22}
+        with: {node-version: 26}
       - run: go clean -testcache
       - run: make ui-check # installs the packages that the web UI's tests need
       - run: make test-full -k LONG=1 CI= # tests that need root or more tools are skipped

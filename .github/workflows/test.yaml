@@ -19,7 +19,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - uses: actions/setup-node@v5
-        with: {node-version: 22}
+        with: {node-version: 26}
       # Some tests mount file systems and create network namespaces.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run ${{ matrix.targets }}
   deploy:

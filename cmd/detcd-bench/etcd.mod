@@ -2,7 +2,7 @@
 // versions of grpc raise those of the server that detcd is measured against. Used as: go build -modfile=etcd.mod go.etcd.io/etcd/server/v3
 module github.com/detcd/detcd/cmd/detcd-bench
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3

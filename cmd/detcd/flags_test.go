@@ -275,7 +275,7 @@ func TestRun_ExitCodes(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"--version", 0, "etcd Version: 3.7.3\n", ""},
+		{"--version", 0, "etcd Version: 3.7.5\n", ""},
 		{"--help", 0, "--listen-client-urls", "Usage:"},
 		{"--no-such-flag", 2, "", "flag provided but not defined: -no-such-flag"},
 		{"--no-such-flag", 2, "", "Usage:"},
@@ -296,7 +296,7 @@ func TestRun_ExitCodes(t *testing.T) {
 	}
 	var stdout bytes.Buffer
 	run("detcd", []string{"--version"}, nil, &stdout, &bytes.Buffer{})
-	if !strings.HasPrefix(stdout.String(), "etcd Version: 3.7.3\n") || !strings.Contains(stdout.String(), "\ndetcd Version: "+build.Version+"\n") {
+	if !strings.HasPrefix(stdout.String(), "etcd Version: 3.7.5\n") || !strings.Contains(stdout.String(), "\ndetcd Version: "+build.Version+"\n") {
 		t.Errorf("--version prints %q", stdout.String())
 	}
 	stdout.Reset()

@@ -24,7 +24,7 @@ func TestFlags_UnknownOneEndsWithTwo(t *testing.T) {
 func TestFlags_VersionStartsAsEtcds(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	out, err := exec.Command(serverBinary, "--version").Output()
-	if err != nil || !strings.HasPrefix(string(out), "etcd Version: 3.7.3\n") {
+	if err != nil || !strings.HasPrefix(string(out), "etcd Version: 3.7.5\n") {
 		t.Errorf("--version: %v\n%s", err, out)
 	}
 }

@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -10,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 	"github.com/minio/minio-go/v7"
 
 	"github.com/detcd/detcd/node/port"
@@ -69,6 +70,10 @@ func (s *s3Store) retry(try func() error) error {
 		}
 		return struct{}{}, err
 	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(s.resumeTimeout))
+	if failed := backoff.AsRetryError(err); failed != nil {
+		// Users need the store's error, not that the retries have ended.
+		return cmp.Or(context.Cause(s.ctx), failed.LastErr)
+	}
 	return err
 }
 

@@ -79,7 +79,7 @@ func checkPeerPages(t *testing.T, s *Server, client *clientv3.Client) {
 		method, path, want string
 		code               int
 	}{
-		{"GET", "/version", `{"etcdserver":"3.7.3","etcdcluster":"3.7.0","storage":"3.7.0"}`, 200},
+		{"GET", "/version", `{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}`, 200},
 		{"GET", "/members", "[" + strings.Join(members, ",") + "]\n", 200},
 		{"POST", "/members", "Method Not Allowed\n", 405},
 		{"GET", "/raft/probing", `{"OK":true,"Now":"`, 200},

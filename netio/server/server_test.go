@@ -171,7 +171,7 @@ func TestServer_BothKindsOfURLsOnOnePort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.Proto != "HTTP/2.0" || !strings.Contains(string(text), "3.7.3") {
+	if text, _ := io.ReadAll(resp.Body); resp.Proto != "HTTP/2.0" || !strings.Contains(string(text), "3.7.5") {
 		t.Errorf("a client that offers h2 and http/1.1 got %s: %q", resp.Proto, text)
 	}
 }
@@ -215,7 +215,7 @@ func TestServer_UnixSocketAndSplitURLs(t *testing.T) {
 		t.Error(err)
 	}
 	for u, want := range map[string]string{
-		web.String() + "/version":     "3.7.3",
+		web.String() + "/version":     "3.7.5",
 		metrics.String() + "/metrics": "etcd_server_has_leader 1",
 		metrics.String() + "/health":  "true",
 		metrics.String() + "/version": "404",

@@ -43,7 +43,7 @@ func TestCombine_SwitchActivatesOneMutant(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	root := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":     "module example\ngo 1.26\n",
+		"go.mod":     "module example\ngo 1.27\n",
 		"main.go":    combineProgram,
 		"imports.go": "package main\nimport \"strings\"\nvar _ = strings.ToUpper\n",
 	} {

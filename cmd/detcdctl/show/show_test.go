@@ -126,8 +126,8 @@ func TestMemberAdd_Padding(t *testing.T) {
 }
 
 func TestEndpointStatus_AnEmptyDatabase(t *testing.T) {
-	r := &pb.StatusResponse{Header: header, Version: "3.7.3", Leader: 0x2f, Errors: []string{"one", "two"}, IsLearner: true}
-	want := "e, 2f, 3.7.3, , 0 B, 0 B, 0%, 0 B, true, true, 0, 0, 0, one, two, , false\n"
+	r := &pb.StatusResponse{Header: header, Version: "3.7.5", Leader: 0x2f, Errors: []string{"one", "two"}, IsLearner: true}
+	want := "e, 2f, 3.7.5, , 0 B, 0 B, 0%, 0 B, true, true, 0, 0, 0, one, two, , false\n"
 	if got := shown(t, EndpointStatus([]Status{{"e", r}}), Options{Format: "simple"}); got != want {
 		t.Errorf("%q", got)
 	}

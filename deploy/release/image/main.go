@@ -1,7 +1,7 @@
 // Command image builds multi-architecture container images from the binaries, on an empty base and
 // without a container runtime. The same binaries and time give byte-identical images.
 //
-//	image -version 0.1.0 -etcd-version 3.7.3 -commit 1234567 -created 1765000000 -out DIR amd64=DIR
+//	image -version 0.1.0 -etcd-version 3.7.5 -commit 1234567 -created 1765000000 -out DIR amd64=DIR
 //
 // It builds two images with the same files: detcd's own, and a replacement for etcd's (flavor.go).
 // Each is written to DIR as an OCI layout, and as an archive for `docker load` for each

@@ -39,7 +39,7 @@ func TestMake_NamesAndEndsWhatIsLeft(t *testing.T) {
 
 // sample is a module whose tests pass and fail in every way.
 var sample = map[string]string{
-	"go.mod": "module github.com/detcd/detcd\ngo 1.26\n",
+	"go.mod": "module github.com/detcd/detcd\ngo 1.27\n",
 	"Makefile": `quick:
 	@./testrun go ./a -run=TestGood
 long:

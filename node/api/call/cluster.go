@@ -9,7 +9,7 @@ import (
 )
 
 // Version is the etcd API version that /version and Maintenance.Status report. Clients parse it.
-const Version = "3.7.3"
+const Version = "3.7.5"
 
 // StorageVersion is reported where etcd reports the version of its storage schema.
 const StorageVersion = "3.7.0"

@@ -1,7 +1,7 @@
 // Builds kube-apiserver 1.36 from its published modules, for the tests in the folder above. Kubernetes names its own parts at v0.0.0: their versions are below.
 module github.com/detcd/detcd/deploy/kubernetes/e2e/apiserver-1.36
 
-go 1.26.0
+go 1.27.0
 
 godebug default=go1.26
 

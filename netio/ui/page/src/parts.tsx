@@ -2,9 +2,6 @@
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '@preact/signals';
-import {
-  type ColumnDef, type SortingState, createTable, getCoreRowModel, getSortedRowModel, type TableState,
-} from '@tanstack/table-core';
 import { type Bytes, readable } from './bytes';
 import { Failure } from './api';
 import { outage } from './health';
@@ -97,44 +94,51 @@ export interface Column<T> {
   number?: boolean;
 }
 
-/** A table that sorts by its headers. Rows keep their order until the user sorts again. */
+/** Orders m2 before m10. */
+const collator = new Intl.Collator('en', { numeric: true });
+
+function compare(a: string | number, b: string | number): number {
+  return typeof a === 'number' && typeof b === 'number' ? a - b : collator.compare(`${a}`, `${b}`);
+}
+
+/** A table that sorts by its headers. A third click on one restores the rows' own order. */
 export function Table<T>({ label, rows, columns, id, empty }: {
   label: string; rows: T[]; columns: Column<T>[]; id: (row: T) => string; empty?: string;
 }) {
-  const [sorting, setSorting] = useState<SortingState>([]);
-  const defs: ColumnDef<T>[] = columns.map((c, i) => ({
-    id: String(i), header: c.head, accessorFn: c.by ?? (() => 0), enableSorting: c.by !== undefined, sortDescFirst: c.number ?? false,
-  }));
-  const options = {
-    data: rows, columns: defs, getRowId: id, getCoreRowModel: getCoreRowModel<T>(), getSortedRowModel: getSortedRowModel<T>(),
-    onStateChange: () => {}, renderFallbackValue: null, state: {} as Partial<TableState>,
-    onSortingChange: (update: SortingState | ((old: SortingState) => SortingState)) => setSorting(update),
+  const [sorting, setSorting] = useState<{ column: number; descending: boolean } | null>(null);
+  const toggle = (column: number) => {
+    const first = columns[column].number ?? false; // the largest numbers come first
+    if (sorting?.column !== column) setSorting({ column, descending: first });
+    else setSorting(sorting.descending === first ? { column, descending: !first } : null);
   };
-  const table = createTable<T>(options);
-  table.setOptions({ ...options, state: { ...table.initialState, sorting } });
-  const heads = table.getHeaderGroups()[0].headers;
+  const by = sorting && columns[sorting.column]?.by;
+  const sign = sorting?.descending ? -1 : 1;
+  const shown = by ? rows.toSorted((a, b) => sign * compare(by(a), by(b))) : rows;
+  const [order, arrow] = sign < 0 ? ['descending', ' ↓'] as const : ['ascending', ' ↑'] as const;
   if (rows.length === 0) return <p class="dim">{empty ?? 'None.'}</p>;
   return (
     <div class="scroll" tabIndex={0} role="region" aria-label={label}>
       <table>
         <thead>
           <tr>
-            {heads.map((h, i) => {
-              const sorted = h.column.getIsSorted();
-              return (
-                <th key={h.id} class={columns[i].number ? 'number' : ''} scope="col"
-                  aria-sort={sorted ? (sorted === 'asc' ? 'ascending' : 'descending') : undefined}>
-                  {h.column.getCanSort()
-                    ? <button type="button" onClick={() => h.column.toggleSorting()}>{columns[i].head}<span aria-hidden="true">{sorted ? (sorted === 'asc' ? ' ↑' : ' ↓') : ''}</span></button>
-                    : columns[i].head}
-                </th>
-              );
-            })}
+            {columns.map((c, i) => (
+              <th key={i} class={c.number ? 'number' : ''} scope="col"
+                aria-sort={sorting?.column === i ? order : undefined}>
+                {c.by
+                  ? <button type="button" onClick={() => toggle(i)}>
+                    {c.head}<span aria-hidden="true">{sorting?.column === i ? arrow : ''}</span>
+                  </button>
+                  : c.head}
+              </th>
+            ))}
           </tr>
         </thead>
         <tbody>
-          {table.getRowModel().rows.map((r) => (
-            <tr key={r.id}>{columns.map((c, i) => <td key={i} class={c.number ? 'number' : ''}>{c.cell(r.original)}</td>)}</tr>
+          {shown.map((row) => (
+            <tr key={id(row)}>
+              {columns.map((c, i) =>
+                <td key={i} class={c.number ? 'number' : ''}>{c.cell(row)}</td>)}
+            </tr>
           ))}
         </tbody>
       </table>

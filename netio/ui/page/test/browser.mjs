@@ -527,6 +527,19 @@ const steps = {
     await other.context().close();
   },
 
+  async 'a table sorts by a header'() {
+    const page = await openForChanges();
+    const table = page.getByRole('region', { name: 'Members' }).getByRole('table');
+    for (const [order, first] of [['ascending', 'm0'], ['descending', 'm2']]) {
+      await table.getByRole('button', { name: 'Name' }).click();
+      await shows(table.locator(`[aria-sort=${order}]`), 'Name');
+      await shows(table.locator('tbody tr').first(), first);
+    }
+    await table.getByRole('button', { name: 'Name' }).click();
+    await table.locator('[aria-sort]').waitFor({ state: 'detached' });
+    await page.context().close();
+  },
+
   async 'a leader is killed while one looks'() {
     const page = await open(members.m0, { viewport: { width: 390, height: 800 }, colorScheme: 'dark' });
     await logIn(page, root);

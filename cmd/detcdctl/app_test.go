@@ -235,7 +235,7 @@ func TestOptions_ListsGlobalFlags(t *testing.T) {
 		"max-recv-bytes", "insecure-transport", "insecure-discovery", "insecure-skip-tls-verify", "cert", "key", "cacert", "auth-jwt-token", "user",
 		"password", "discovery-srv", "discovery-srv-name",
 	} {
-		if !strings.Contains(stdout.String(), "--"+flag+" ") {
+		if !regexp.MustCompile("--" + flag + "[ []").MatchString(stdout.String()) {
 			t.Errorf("--%s is not shown", flag)
 		}
 	}

@@ -104,7 +104,7 @@ func TestOf_Problems(t *testing.T) {
 	for text, want := range map[string]string{
 		"Member m2" + otherHistorySuffix:            "Split: members have different histories",
 		UnhealthyPrefix + "lagging): it is behind.": "Degraded: m1 (lagging) is unhealthy",
-		"NOSPACE alarm":                             "Needs attention: 1 problem",
+		"NOSPACE alarm": "Needs attention: 1 problem",
 	} {
 		r := alone(1, 0xa)
 		p := urgentProblem(text, "")

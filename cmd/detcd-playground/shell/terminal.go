@@ -51,13 +51,28 @@ func (t *Terminal) readAndRun(p *Process) {
 			return
 		}
 		text += line
-		if _, err := parse(text); !syntax.IsIncomplete(err) && !strings.HasSuffix(line, "\\\n") {
+		if !incomplete(text) {
 			break
 		}
 		t.showPrompt("> ")
 	}
 	t.showPrompt("")
 	p.setStatus(p.Script(text))
+}
+
+// incomplete reports whether the command in text continues on the next line.
+func incomplete(text string) bool {
+	f, err := parse(text)
+	if err != nil {
+		return syntax.IsIncomplete(err)
+	}
+	// The parser ends a here-document at the end of its input, which a terminal has not reached.
+	for node := range syntax.Preorder(f) {
+		if r, ok := node.(*syntax.Redirect); ok && r.Op == syntax.Hdoc && !r.ClosePos.IsValid() {
+			return true
+		}
+	}
+	return strings.HasSuffix(text, "\\\n")
 }
 
 func (t *Terminal) showPrompt(prompt string) {

@@ -228,7 +228,6 @@ func TestJWT_SignedElsewhere(t *testing.T) {
 	}{
 		{`{"username":"alice","revision":R,"exp":2000000000}`, nil},
 		{`{"username":"alice","revision":R}`, nil},
-		{`{"username":"alice","revision":R,"exp":0}`, nil},
 		{`{"username":"alice","revision":R.0,"exp":2e9}`, nil},
 		{`{"username":"alice","revision":Re0,"sub":7,"iat":"today","aud":["a"],"scope":{}}`, nil}, // what is not looked at may be anything
 		// There may be such a revision that this member does not know yet. If it finds none, the
@@ -237,6 +236,7 @@ func TestJWT_SignedElsewhere(t *testing.T) {
 		{`{"username":"alice","revision":18446744073709551615}`, call.ErrBehind},
 		{`{"username":"alice","revision":R,"index":1000000}`, call.ErrBehind},
 		{`{"username":"alice","revision":R,"exp":1000000000}`, invalid},
+		{`{"username":"alice","revision":R,"exp":0}`, invalid}, // etcd never expires it
 		{`{"username":"alice","revision":R,"exp":"never"}`, invalid},
 		{`{"username":"alice","revision":R,"nbf":2000000000}`, invalid},
 		{`{"username":"alice"}`, invalid},

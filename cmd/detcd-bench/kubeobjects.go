@@ -125,7 +125,7 @@ func managedFields(manager, operation, subresource string, at meta.Time, paths [
 	}
 	b.WriteString("}")
 	return meta.ManagedFieldsEntry{Manager: manager, Operation: meta.ManagedFieldsOperationType(operation), APIVersion: "v1", Time: &at,
-		FieldsType: "FieldsV1", FieldsV1: &meta.FieldsV1{Raw: []byte(b.String())}, Subresource: subresource}
+		FieldsType: "FieldsV1", FieldsV1: meta.NewFieldsV1(b.String()), Subresource: subresource}
 }
 
 func newLease(rng *rand.Rand, i, version int) *coordination.Lease {

@@ -7,7 +7,7 @@ playground: ## build the playground into ./dist/playground (needs Node)
 	$(GO) build -o $(BIN)/ ./cmd/detcd-playground
 	$(BIN)/detcd-playground data $(PLAYGROUND)/public
 	GOOS=js GOARCH=wasm $(GO) build $(WASM_FLAGS) -ldflags="-s -w" -o $(BIN)/detcd-playground.wasm ./cmd/detcd-playground
-	gzip -n < $(BIN)/detcd-playground.wasm > $(PLAYGROUND)/public/simulator.bin
+	gzip -9n < $(BIN)/detcd-playground.wasm > $(PLAYGROUND)/public/simulator.bin
 	cat "$$($(GO) env GOROOT)/lib/wasm/wasm_exec.js" > $(PLAYGROUND)/public/wasm_exec.js
 	cd $(PLAYGROUND) && npm ci --no-progress --loglevel=error && npx tsc --noEmit && npx vite build --logLevel=error && node test/size.mjs
 

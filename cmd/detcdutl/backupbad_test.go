@@ -119,6 +119,7 @@ func refusesHoles(t *testing.T, whole string) {
 // newKey returns a public key, and the flag that gives the private one.
 func newKey(t *testing.T) (recipient, flag string) {
 	t.Helper()
+	//lint:ignore SA1019 most users have such keys
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ func textOfFile(t *testing.T, path string) string {
 func TestDrill_WithAuthTLSAndEncryption(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	newKey := func() (recipient, file string) {
-		key, err := age.GenerateX25519Identity()
+		key, err := age.GenerateHybridIdentity()
 		file = vacant(t)
 		succeed(t, err, os.WriteFile(file, []byte(key.String()), 0o600))
 		return key.Recipient().String(), file

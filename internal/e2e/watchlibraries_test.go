@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"os"
 	"os/exec"
@@ -43,7 +44,8 @@ func TestWatch_NoLibraryLosesOneSilently(t *testing.T) {
 // changeAccess sets the watching user's same password, and then takes its access away.
 func changeAccess(t *testing.T, m *member, watch watchProgram, isEtcd bool) {
 	ca := tlstest.NewAuthority(t, "authority") // Python sends tokens only over TLS
-	own, url := ca.Issue("server", nil), "https://"+m.client
+	own := ca.Issue("server", func(c *x509.Certificate) { c.DNSNames = []string{"localhost"} })
+	url := "https://" + m.client
 	m.flags = append(m.flags, "--listen-client-urls", url, "--advertise-client-urls", url,
 		"--cert-file", own.CertFile, "--key-file", own.KeyFile, "--bcrypt-cost=4")
 	m.tls = &tls.Config{RootCAs: ca.Pool()}

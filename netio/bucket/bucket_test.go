@@ -47,6 +47,7 @@ func file(t *testing.T, content string) string {
 
 // keyed returns options with a new pair of keys.
 func keyed(t *testing.T) Options {
+	//lint:ignore SA1019 most users have such keys
 	key, err := age.GenerateX25519Identity()
 	check(t, err)
 	return Options{Recipients: []string{key.Recipient().String()},

@@ -103,10 +103,12 @@ func parseRecipients(text string) (recipients []publicKey) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
+		//lint:ignore SA1019 users choose their keys, and most are not post-quantum
 		if native, err := age.ParseRecipients(strings.NewReader(line)); err == nil {
 			recipients = append(recipients, publicKey{native[0], line})
 			continue
 		}
+		//lint:ignore SA1019 as above
 		ssh, err := agessh.ParseRecipient(line)
 		// The library would skip another key before this one, as an option of authorized_keys.
 		if err != nil || !strings.HasPrefix(line, "ssh-") {

@@ -3,9 +3,10 @@
 const { readFileSync } = require("node:fs");
 const { Etcd3 } = require("etcd3");
 
-const [host, port, ca, key] = process.argv.slice(2);
+const [, port, ca, key] = process.argv.slice(2);
 const client = new Etcd3({
-  hosts: `https://${host}:${port}`,
+  // grpc-js would send an IP address as the TLS server name, which Node refuses.
+  hosts: `https://localhost:${port}`,
   credentials: { rootCertificate: readFileSync(ca) },
   auth: { username: "alice", password: "alice-word" },
 });

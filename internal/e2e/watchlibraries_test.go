@@ -44,8 +44,7 @@ func TestWatch_NoLibraryLosesOneSilently(t *testing.T) {
 // changeAccess sets the watching user's same password, and then takes its access away.
 func changeAccess(t *testing.T, m *member, watch watchProgram, isEtcd bool) {
 	ca := tlstest.NewAuthority(t, "authority") // Python sends tokens only over TLS
-	own := ca.Issue("server", func(c *x509.Certificate) { c.DNSNames = []string{"localhost"} })
-	url := "https://" + m.client
+	own, url := ca.Issue("server", forLocalhost), "https://"+m.client
 	m.flags = append(m.flags, "--listen-client-urls", url, "--advertise-client-urls", url,
 		"--cert-file", own.CertFile, "--key-file", own.KeyFile, "--bcrypt-cost=4")
 	m.tls = &tls.Config{RootCAs: ca.Pool()}
@@ -111,13 +110,16 @@ func passStream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientCon
 
 func throughProxy(watch watchProgram) watchProgram {
 	return func(t *testing.T, m *member, ca *tlstest.Authority, key string) <-chan string {
-		own := ca.Issue("proxy", nil)
+		own := ca.Issue("proxy", forLocalhost)
 		proxy := startProxy(t, m, "--cacert", ca.File,
 			"--cert-file", own.CertFile, "--key-file", own.KeyFile)
 		proxy.tls = m.tls
 		return watch(t, proxy, ca, key)
 	}
 }
+
+// forLocalhost adds the name that Node's program connects to.
+func forLocalhost(c *x509.Certificate) { c.DNSNames = []string{"localhost"} }
 
 func goWatcher(options ...grpc.DialOption) watchProgram {
 	return func(t *testing.T, m *member, _ *tlstest.Authority, key string) <-chan string {

@@ -295,6 +295,18 @@ func TestAlarm_RefusesRequests(t *testing.T) {
 	}
 }
 
+func TestAlarm_NoSpaceDoesNotHideCorrupt(t *testing.T) {
+	m := newMember()
+	for _, kind := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
+		raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: kind}
+		m.do(t, &pb.InternalRaftRequest{Alarm: raise})
+	}
+	remove := &pb.InternalRaftRequest{DeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}}
+	if got := m.do(t, remove).Err; got != rpctypes.ErrGRPCCorrupt {
+		t.Errorf("a deletion under both alarms: %v", got)
+	}
+}
+
 func TestLease_GrantedCheckpointedRevoked(t *testing.T) {
 	m := newMember()
 	grant := func(id, ttl int64) error {

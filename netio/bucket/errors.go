@@ -1,7 +1,6 @@
 package bucket
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -70,11 +69,7 @@ func (s *s3Store) retry(try func() error) error {
 		}
 		return struct{}{}, err
 	}, backoff.WithBackOff(policy), backoff.WithMaxElapsedTime(s.resumeTimeout))
-	if failed := backoff.AsRetryError(err); failed != nil {
-		// Users need the store's error, not that the retries have ended.
-		return cmp.Or(context.Cause(s.ctx), failed.LastErr)
-	}
-	return err
+	return backoff.LastError(err) // users need the store's error, not that the retries have ended
 }
 
 // classifyError classifies an S3 client error and adds advice. It does not wrap the error: its text

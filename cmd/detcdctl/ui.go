@@ -154,7 +154,7 @@ func (f *failoverConn) handleError(ctx context.Context, index uint32, err error)
 	if status.Code(err) == codes.Unavailable && len(f.clients) > 1 && f.current.Load() == index {
 		ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 		defer cancel()
-		f.selectEndpoint(ctx, index+1)
+		f.selectEndpoint(ctx, index+1, len(f.clients)-1)
 	}
 	reason, broken := connectionError(err)
 	if !broken && !isConnectionLost(err) {
@@ -170,14 +170,15 @@ func (f *failoverConn) handleError(ctx context.Context, index uint32, err error)
 // preferredEndpointHeadStart is how long selectEndpoint delays probing the other endpoints.
 const preferredEndpointHeadStart = 300 * time.Millisecond
 
-// selectEndpoint switches to the first endpoint that responds, preferring the one at index. Hung
-// members keep their connections, and probing several in sequence would take too long.
-func (f *failoverConn) selectEndpoint(ctx context.Context, index uint32) {
+// selectEndpoint probes count endpoints from index on, and switches to the first that responds,
+// preferring the one at index. Hung members keep their connections, and probing several in
+// sequence would take too long.
+func (f *failoverConn) selectEndpoint(ctx context.Context, index uint32, count int) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var wg sync.WaitGroup
 	var first sync.Once
-	for i := range uint32(len(f.clients)) {
+	for i := range uint32(count) {
 		wg.Go(func() {
 			select {
 			case <-time.After(time.Duration(min(i, 1)) * preferredEndpointHeadStart):
@@ -211,7 +212,7 @@ func (f *failoverConn) switchTo(index uint32, conn *grpc.ClientConn) {
 // Invoke implements grpc.ClientConnInterface.
 func (f *failoverConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if method == pb.Maintenance_Status_FullMethodName && len(f.clients) > 1 {
-		f.selectEndpoint(ctx, f.current.Load()) // the web UI polls Status
+		f.selectEndpoint(ctx, f.current.Load(), len(f.clients)) // the web UI polls Status
 	}
 	if slices.Contains(uiReads, method) {
 		// The moves are limited, as an expensive read may slow down each member that it reaches.

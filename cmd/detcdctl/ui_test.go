@@ -119,6 +119,30 @@ func TestUI_StaysAtTheLastMemberThatResponds(t *testing.T) {
 	}
 }
 
+// A member that fails calls still responds to Status, and may be the fastest to do so.
+func TestUI_LeavesAFailingMemberForASlowerOne(t *testing.T) {
+	failing, _ := endpoint(t)
+	serve(t, failing, func(_ any, s grpc.ServerStream) error {
+		if method, _ := grpc.MethodFromServerStream(s); method == pb.KV_Range_FullMethodName {
+			return status.Error(codes.Unavailable, "etcdserver: no leader")
+		}
+		return s.SendMsg(new([]byte))
+	})
+	slower, _ := endpoint(t)
+	serve(t, slower, func(_ any, s grpc.ServerStream) error {
+		time.Sleep(50 * time.Millisecond)
+		return s.SendMsg(new([]byte))
+	})
+	servers := failoverConnTo(t, failing.Addr().String(), refusing(t), slower.Addr().String())
+	var err error
+	for range 5 { // a busy machine may take longer than failoverTimeout
+		if err = readAsThePage(t, servers); err == nil {
+			return
+		}
+	}
+	t.Errorf("reads stay at the failing member: %v", err)
+}
+
 func readAsThePage(t *testing.T, servers *failoverConn) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

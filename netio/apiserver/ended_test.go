@@ -74,3 +74,27 @@ func TestStreams_AreNotEndedWithinAMessage(t *testing.T) {
 		t.Errorf("the watch: %v", err)
 	}
 }
+
+// Unlike a watch, an observer is interrupted as soon as its member stops.
+func TestObserve_IsNotEndedWithinAMessage(t *testing.T) {
+	b, d, address := openedWithHistory(t)
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithStaticStreamWindowSize(64<<10))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	b.Put("election/1", strings.Repeat("v", 1<<20))
+	stream, err := v3electionpb.NewElectionClient(conn).Observe(apitest.TimeoutContext(t),
+		&v3electionpb.LeaderRequest{Name: []byte("election")})
+	if err == nil {
+		_, err = stream.Header() // the message has begun, and waits for flow control
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.endStreams()
+	if _, err := stream.Recv(); err != nil {
+		t.Errorf("the message is cut short: %v", err)
+	}
+}

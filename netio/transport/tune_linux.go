@@ -43,8 +43,13 @@ func awaitSent(conn net.Conn) error {
 		return nil
 	}
 	return raw.Write(func(fd uintptr) (done bool) {
-		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
-		return ready > 0 || err != nil
+		for {
+			// Go's preemption signal interrupts even a poll that does not wait.
+			ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+			if err != unix.EINTR {
+				return ready > 0 || err != nil
+			}
+		}
 	})
 }
 

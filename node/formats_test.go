@@ -78,6 +78,7 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 		s.open()
 	}
 	one := c.elect(1)
+	c.until("the common version is reached", func() bool { return one.member.machine.Format() == three.known })
 	handed := 0
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
 		msg := &raftpb.Message{}

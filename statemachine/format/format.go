@@ -61,6 +61,9 @@ const (
 	// BackupLinks adds a record of the uploaded objects to backup notes and the state. From it on,
 	// each object in a bucket names its predecessor (bucket format 2).
 	BackupLinks
+	// Census lets a restarted member ask the voters where their logs end, before it helps to elect
+	// a leader (node/peer/census.go).
+	Census
 )
 
 // Admission records each member's disk in the state. A new voter counts only once it has caught up,
@@ -107,6 +110,7 @@ var table = [...]Parts{
 	FileNames:  {Proposal: Backups, State: FileNames},
 
 	BackupLinks: {Proposal: BackupLinks, State: BackupLinks},
+	Census:      {Proposal: BackupLinks, State: BackupLinks},
 }
 
 // Parts returns v's encodings. It panics if v is unknown.

@@ -2,4 +2,4 @@
 
 package format
 
-const newest = BackupLinks
+const newest = Census

@@ -2,4 +2,4 @@
 
 package format
 
-const newest = BackupLinks - 1
+const newest = Census - 1

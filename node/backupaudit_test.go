@@ -104,9 +104,10 @@ func TestUploader_ANewRecipientCausesOneFullBackup(t *testing.T) {
 	for _, step := range []struct {
 		recipients uint64
 		backups    int
-	}{{7, 2}, {7, 2}, {0, 2}, {7, 2}, {8, 3}} {
+	}{{7, 2}, {7, 2}, {8, 3}, {0, 4}, {0, 4}} {
 		l.kill()
 		l.recipients = step.recipients
+		l.endsEncryption = step.recipients == 0
 		l.open()
 		c.leader().overwrites(1)
 		c.run(time.Minute)
@@ -115,6 +116,34 @@ func TestUploader_ANewRecipientCausesOneFullBackup(t *testing.T) {
 		}
 	}
 	c.wantSpans(1)
+}
+
+func TestUploader_NoClearTextInAnEncryptedSeries(t *testing.T) {
+	mark.Named("a leader without recipients refuses an encrypted backup series").Expect(t)
+	for _, hasFullBackup := range []bool{true, false} {
+		c, l := newBackupCluster(t, 1)
+		restart := func(recipients uint64) {
+			l.recipients = recipients
+			l.open()
+			if !hasFullBackup {
+				l.EndsNoBase()
+			}
+			c.leader().overwrites(1)
+			c.run(time.Minute)
+		}
+		l.kill()
+		restart(7)
+		l.kill()
+		c.bucket.Changed = func(name string, _ int64, _ bool) { t.Errorf("%s is in clear", name) }
+		restart(0)
+		l.wantFailing("log", "--backup-recipient=off")
+		c.stopCleanly(l)
+		c.bucket.Changed = nil
+		hasFullBackup = true
+		restart(7)
+		l.wantFailing("", "")
+		c.wantSpans(1)
+	}
 }
 
 func TestUploader_KeepsTheLastGoodFullBackup(t *testing.T) {

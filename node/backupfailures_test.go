@@ -137,7 +137,7 @@ func TestUploader_AGapDoesNotHideAnEmptiedBucket(t *testing.T) {
 	mark.Named("entries leave the WAL before they are uploaded, so a full backup follows").Expect(t)
 	c, l := newBackupCluster(t, 1)
 	c.bucket.Faults.Full = true
-	for range 100 {
+	for range outageRounds {
 		l.overwrites(10)
 		l.compactsAll()
 	}

@@ -209,7 +209,7 @@ func TestUploader_TellsNoProblemThatIsOver(t *testing.T) {
 		c.bucket.Faults.Away = true
 		l.overwrites(1)
 		c.run(10 * time.Second)
-		for range 100 {
+		for range outageRounds {
 			l.overwrites(10)
 			l.compactsAll()
 		}

@@ -44,7 +44,8 @@ type cluster struct {
 // testMember is a member across its restarts. It is the member's observer, too, and stands
 // between it and its host.
 type testMember struct {
-	recipients uint64 // see Config
+	recipients     uint64 // see Config
+	endsEncryption bool
 
 	core.NopObserver
 	c    *cluster
@@ -185,8 +186,8 @@ func (s *testMember) tryOpen() error {
 	}
 	if b := s.c.bucket; b != nil {
 		ports.Backup = &backup.Config{Bucket: b, ListLane: b.Lane(s.host, "listings"),
-			Recipients: s.recipients,
-			LogLane:    b.Lane(s.host, "log"), FullBackupLane: b.Lane(s.host, "bases"),
+			Recipients: s.recipients, EndEncryption: s.endsEncryption,
+			LogLane: b.Lane(s.host, "log"), FullBackupLane: b.Lane(s.host, "bases"),
 			NewHistory: func() string { return fmt.Sprint("at", int64(s.c.now())) }}
 	}
 	m, err := Open(config, ports)

@@ -11,6 +11,8 @@ import (
 
 // These are for offline_bucket_test.go.
 
+const OutageRounds = outageRounds
+
 var NewBackupCluster = newBackupCluster
 
 func (c *cluster) Bucket() port.Bucket      { return c.bucket }

@@ -167,7 +167,7 @@ func TestDrill_StartsOver(t *testing.T) {
 		d.Wait = func() bool {
 			d.Wait = wait
 			c.SetAway(true)
-			for range 100 {
+			for range node.OutageRounds {
 				l.Overwrites(10)
 				l.Apply(&pb.InternalRaftRequest{
 					Compaction: &pb.CompactionRequest{Revision: l.View().Revision()}})

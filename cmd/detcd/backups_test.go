@@ -34,6 +34,16 @@ func TestBackupFlags_OffDiffersFromUnset(t *testing.T) {
 	}
 }
 
+func TestBackupFlags_OnlyOffEndsEncryption(t *testing.T) {
+	const to = "--backup-to=file:///backups"
+	for flag, want := range map[string]bool{"--backup-recipient=off": true, "--name=a": false} {
+		cfg, err := backupSettings(t, to, flag)
+		if err != nil || cfg.BackupRecipientsOff != want {
+			t.Errorf("%s: BackupRecipientsOff is %t, error %v", flag, cfg.BackupRecipientsOff, err)
+		}
+	}
+}
+
 func TestBackupFlags_AreTaken(t *testing.T) {
 	const key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 	url := "file://" + filepath.ToSlash(t.TempDir())

@@ -27,6 +27,7 @@ func (o options) serverConfig() (cfg config.Member, notes []string, err error) {
 	o.fillConfig(&cfg)
 	cfg.Follow = o.followURLs()
 	cfg.BackupOff = o["backup-to"].off
+	cfg.BackupRecipientsOff = o["backup-recipient"].off
 	// Check before the arguments are logged: a rejected URL or key may contain a secret.
 	if err := server.CheckBackups(&cfg); err != nil {
 		return cfg, nil, err

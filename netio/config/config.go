@@ -83,6 +83,9 @@ type Member struct {
 	BackupSnapshotInterval time.Duration
 	// BackupRecipients are the age public keys that encrypt the backups.
 	BackupRecipients []string
+	// BackupRecipientsOff declares that BackupRecipients is empty on purpose. Otherwise the member
+	// uploads nothing to an encrypted backup series.
+	BackupRecipientsOff bool
 	// BackupMetadataCredentials allows fetching credentials from the cloud's metadata service.
 	BackupMetadataCredentials bool
 

@@ -122,6 +122,7 @@ func (s *instance) backupPorts() *backup.Config {
 		ListLane:       s.driver.OptionalLane(),
 		Host:           host,
 		Recipients:     s.bucket.Recipients(),
+		EndEncryption:  s.config.BackupRecipientsOff,
 		Stopped:        func() { _ = s.bucket.Close() },
 	}
 }

@@ -79,6 +79,8 @@ func (s *Uploader) Flush(done func()) {
 	case !machine.BackupProgress().Behind(),
 		s.leaderships[i].uploaded >= machine.BackupProgress().Written:
 		s.endFlush()
+	case s.ports.Backup.checkEncryption(machine.BackupProgress()) != nil:
+		s.failFlush(errNoRecipient.Error())
 	default:
 		s.flush.leadership = s.leaderships[i]
 		markDeposedFlush.HitIf(!s.env.IsLeader())

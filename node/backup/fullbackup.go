@@ -57,11 +57,9 @@ func (u *fullBackupUploader) due(r *run, point archive.Point, written uint64,
 	return "", false
 }
 
-// obsolete reports whether the newest full backup is unrecorded, or is for other recipients. A
-// leader without any may be misconfigured, so that alone does not upload the state unencrypted.
+// obsolete reports whether the newest full backup is unrecorded, or is for other recipients.
 func (u *fullBackupUploader) obsolete(r *run) bool {
-	recipients := u.ports.Backup.Recipients
-	return r.fullBackup.ID == 0 || recipients != 0 && recipients != r.recipients
+	return r.fullBackup.ID == 0 || u.ports.Backup.Recipients != r.recipients
 }
 
 // pin pins a view and reserves the lane. The caller must then call upload or release.

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -96,20 +97,25 @@ func (r *run) resume(state statemachine.BackupProgress, recipients uint64) {
 	r.fullBackup.at = position{Point: r.fullBackup.Point, id: r.fullBackup.ID}
 	r.etcd.Object, _ = archive.Parse(u.Etcd)
 	r.etcd.Stored = u.EtcdBytes
-	if recipients == 0 || recipients == u.Recipients {
-		r.recipients = u.Recipients
+	r.recipients = u.Recipients
+	if recipients != u.Recipients {
+		r.recipients = changingRecipients
 	}
 }
 
 // note returns the record from which the next leader resumes.
-func (r *run) note() logentry.BackupNote {
+func (r *run) note(in format.Version) logentry.BackupNote {
 	n := logentry.BackupNote{History: r.history, Uploaded: r.tip.Index}
+	if in >= format.BackupLinks {
+		n.Uploads.Recipients = r.recipients
+	}
 	last := cmp.Or(r.tip, r.sent)
 	if last.id == 0 {
 		return n
 	}
-	n.Uploads = logentry.Uploads{Last: last.Index, LastID: last.id, Revision: last.Revision,
-		Recipients: r.recipients}
+	n.Uploads.Last = last.Index
+	n.Uploads.LastID = last.id
+	n.Uploads.Revision = last.Revision
 	if r.fullBackup.ID != 0 {
 		n.Uploads.FullBackup = r.fullBackup.Name()
 		n.Uploads.FullBackupBytes = r.fullBackup.Stored

@@ -41,6 +41,8 @@ type Config struct {
 	Host string
 	// Recipients is a digest of the public keys for which Bucket encrypts, or 0 without encryption.
 	Recipients uint64
+	// EndEncryption lets a member without Recipients continue an encrypted series.
+	EndEncryption bool
 }
 
 // Status is the status of continuous backup at one member.
@@ -251,6 +253,10 @@ func (s *Uploader) Tick(now port.Instant) {
 		}
 		return
 	}
+	if err := s.ports.Backup.checkEncryption(state); err != nil {
+		s.blocked.report(s.env, taskLog, err)
+		return
+	}
 	if s.run == nil || s.run.history != state.History {
 		s.startRun(state, now)
 	}
@@ -282,10 +288,10 @@ func (s *Uploader) advance(r *run, now port.Instant) {
 		return
 	}
 	state := s.env.Machine().BackupProgress()
-	if n := r.note(); n.Uploaded != state.Uploaded || n.Uploads != state.Uploads {
+	if n := r.note(s.env.Machine().Format()); n.Uploaded != state.Uploaded || n.Uploads != state.Uploads {
 		s.proposeNote(n, cmp.Or(r.tip.UnixMs, s.ports.unixMs()))
 	}
-	if !s.busy && now >= r.uploadAt {
+	if !s.busy && now >= r.uploadAt && s.encryptionRecorded() {
 		s.upload(r, now)
 	}
 	switch {

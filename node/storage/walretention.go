@@ -18,11 +18,11 @@ import (
 // The first two constants are multiples of retainBytes, which Config sets. So they are not
 // configurable.
 const (
-	// catchUpEntriesFactor limits the WAL that is kept for Config.CatchUpEntries, and for backups.
+	// catchUpEntriesFactor limits the WAL that is kept for Config.CatchUpEntries.
 	catchUpEntriesFactor = 4
-	// pinnedFactor limits the WAL that is kept for followers that are catching up. It is far
-	// more than is written during a snapshot transfer, unless the follower can never catch up.
-	// Free disk space limits it too.
+	// pinnedFactor limits the WAL that is kept for followers that are catching up, and for
+	// backups. It is far more than is written during a snapshot transfer, unless the follower can
+	// never catch up. Free disk space limits it too.
 	pinnedFactor = 64
 	// AwaitedTicks is how long the WAL is kept for a follower that makes no progress. It equals
 	// the shortest timeout of a snapshot transfer.
@@ -153,7 +153,7 @@ func (r *retention) keepAfter() uint64 {
 // must not fill the disk, so beyond a limit the WAL is released and the backups get a gap.
 func (r *retention) backupsAfter(base int64) uint64 {
 	wanted := r.backedUp()
-	if wanted == 0 || wanted < r.indexForBytes(catchUpEntriesFactor*base) {
+	if wanted == 0 || wanted < r.indexForBytes(pinnedFactor*base) {
 		return math.MaxUint64
 	}
 	return wanted

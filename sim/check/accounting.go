@@ -120,7 +120,7 @@ func LeftoverFiles(p *cluster.Process) string {
 const maxHandles = 2
 
 // excessSegments applies the retention rule: before the latest snapshot, the WAL keeps
-// at most four times RetainBytes or the state's size.
+// at most four times RetainBytes or the state's size, or 64 times for entries that await upload.
 func excessSegments(p *cluster.Process) string {
 	accounting, config := p.Member.FileAccounting(), &p.Replica.Cluster.Setup.Node
 	limit := 4 * max(cmp.Or(config.RetainBytes, 64<<20),
@@ -128,6 +128,11 @@ func excessSegments(p *cluster.Process) string {
 	if len(accounting.Segments) < 2 ||
 		accounting.Segments[1].Before > p.Member.Status().SnapshotIndex {
 		return ""
+	}
+	v := p.Member.AcquireView()
+	defer v.Release()
+	if b := v.BackupProgress(); b.History != "" && b.Uploaded < accounting.Segments[1].Before {
+		limit *= 16
 	}
 	var withoutOldest int64
 	for _, span := range accounting.Segments[1 : len(accounting.Segments)-1] {

@@ -23,6 +23,28 @@ type backupState struct {
 	noted map[string][]uint64
 	// orphans are the objects whose last upload has failed. They may still arrive.
 	orphans map[string]bool
+	// attempts has all uploads that were begun.
+	attempts []uploadAttempt
+}
+
+// uploadAttempt is an upload, and the entry after which its uploader's WAL began.
+type uploadAttempt struct {
+	archive.Object
+	walAfter    uint64
+	failedReads bool
+}
+
+// LeaderLacked reports whether the upload that skipped the entries after from, up to at most to,
+// came from a leader whose WAL lacked the first of them, or could not be read.
+func (c *Checks) LeaderLacked(history string, from, to uint64) bool {
+	return slices.ContainsFunc(c.backups.attempts, func(a uploadAttempt) bool {
+		begins := max(a.First, 1) - 1
+		if a.Kind != archive.Log {
+			begins = a.Index
+		}
+		return a.History == history && from < begins && begins <= to &&
+			(a.walAfter > from || a.failedReads)
+	})
 }
 
 func (c *Checks) addBucketChecks() {
@@ -33,8 +55,7 @@ func (c *Checks) addBucketChecks() {
 		noted: map[string][]uint64{}, orphans: map[string]bool{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
-		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p.Replica,
-			c.Counts.LastMemberRecoveries}
+		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p, c.Counts.LastMemberRecoveries}
 	})
 }
 
@@ -154,12 +175,16 @@ func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool
 type checkedBucket struct {
 	port.Bucket
 	checks        *Checks
-	replica       *cluster.Replica
+	process       *cluster.Process
 	clusterNumber uint64
 }
 
 func (b checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
 	b.checkOwner(name)
+	o, _ := archive.Parse(name)
+	b.checks.backups.attempts = append(b.checks.backups.attempts, uploadAttempt{o,
+		b.process.Member.FileAccounting().Segments[0].Before,
+		b.process.Replica.Host.FailedReads() > 0})
 	stored, err := b.Bucket.Put(name, write)
 	b.checks.backups.orphans[name] = err != nil
 	return stored, err
@@ -181,6 +206,7 @@ func (b checkedBucket) checkOwner(name string) {
 		}
 	}
 	if owner, known := owners[o.History]; !known || owner != b.clusterNumber {
-		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s", b.replica, name)
+		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s",
+			b.process.Replica, name)
 	}
 }

@@ -255,8 +255,8 @@ func (sc *successor) restoreFromBucket(r *Run) {
 	}
 }
 
-// mayLoseLog reports whether a leader may have lost the entries between two indexes before it could
-// upload them. That needs a cause at a member that has led since the first of them.
+// mayLoseLog reports whether a leader's WAL lacked the entries between two indexes before it could
+// upload them. That also needs a cause at a member that has led since the first of them.
 func mayLoseLog(r *Run, series string, from, to uint64) bool {
 	noted := r.Checks.LastBackedUp(series, from)
 	if r.Checks.CommittedTerm(noted) != r.Checks.CommittedTerm(to) {
@@ -277,8 +277,10 @@ func mayLoseLog(r *Run, series string, from, to uint64) bool {
 		return *cluster.Local[ledUntil](s) >= ledUntil(since) &&
 			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
 	}
-	return skips.BackupGap.If(&r.Counts,
-		int64(size) > r.Setup.Node.RetainBytes || slices.ContainsFunc(r.Replicas, lacksLog))
+	// The WAL is kept up to 64 times RetainBytes, but its records are larger than their requests.
+	backlog := int64(size) > 4*r.Setup.Node.RetainBytes
+	return skips.BackupGap.If(&r.Counts, r.Checks.LeaderLacked(series, from, to) &&
+		(backlog || slices.ContainsFunc(r.Replicas, lacksLog)))
 }
 
 // ledUntil is when a member last ended a turn as leader.

@@ -32,8 +32,8 @@ type Uploads struct {
 	FullBackup, Etcd string
 	// The stored sizes of those objects, and of the log segments after Base.
 	FullBackupBytes, EtcdBytes, LogBytes int64
-	// Recipients identifies public keys for which Base and those segments are all readable, or is
-	// 0.
+	// Recipients identifies public keys for which Base and those segments are all readable. It is 0
+	// only if the series is not encrypted.
 	Recipients uint64
 }
 

@@ -56,7 +56,7 @@ var (
 	RetentionGap = exemption("retention gap",
 		"history is lost before a received snapshot, to corruption, or on a full disk")
 	BackupGap = exemption("backup gap",
-		"a leader had a snapshot, a bad disk or too long a backlog")
+		"a leader's WAL lacked the entries, for a snapshot, a bad disk or too long a backlog")
 	ForcedCommit = exemption("forced commit",
 		"a recovery commits the survivor's log without a quorum")
 	MemberRequest = exemption("member's request",

@@ -244,17 +244,19 @@ func TestFailover_AClusterThatStartsDoesNotWaitForTheTimeout(t *testing.T) {
 	c.testMember(2).open()
 	c.run(5 * time.Second)
 	c.testMember(3).open()
+	c.testMember(1).open()
 	c.run(2 * time.Second)
-	if !c.testMember(2).leads() && !c.testMember(3).leads() {
-		t.Fatal("there is no leader two seconds after a quorum has started")
+	if !c.hasLeader() {
+		t.Fatal("there is no leader two seconds after all members have started")
 	}
 
 	// A member that cannot hear the leader yet does not depose it.
-	l := c.leader()
+	l := c.elect(2)
 	term := l.member.Status().Term
+	c.testMember(1).kill()
 	c.lose = func(from, to port.MemberID, _ []byte) bool { return from == l.id && to == 1 }
 	c.testMember(1).open()
-	c.run(2 * time.Second)
+	c.run(l.member.env.ElectionTimeout() + 2*time.Second) // its census waits for the leader
 	if !l.leads() || l.member.Status().Term != term {
 		t.Error("the last member's start has caused an election")
 	}

@@ -223,6 +223,7 @@ func TestHints_CarryTheSendersTerm(t *testing.T) {
 		return isolated(from) || isolated(to)
 	}
 	one.open()
+	one.member.census.End()
 	c.campaign(one) // it learns the term
 	c.run(20 * hop)
 	c.campaign(one)

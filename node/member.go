@@ -49,6 +49,7 @@ type Member struct {
 	outboxTimerSet  bool // see flushOutbox
 	formats         *peer.Formats
 	hints           *peer.CommitHints
+	census          *peer.Census
 	failover        *peer.Failover
 	leaderTransfers *peer.LeaderTransfers
 	heartbeats      *peer.Heartbeats
@@ -165,6 +166,10 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.proposals.ReceiveLastRun(from, payload)
 	case wire.KindAhead:
 		return m.inbox.ReceiveAhead(from, payload)
+	case wire.KindCensus:
+		return m.census.ReceiveRequest(from, payload)
+	case wire.KindCensusResp:
+		return m.census.ReceiveResponse(from, payload)
 	case wire.KindPing:
 		return m.health.ReceivePing(from, payload)
 	case wire.KindHash:
@@ -248,8 +253,12 @@ func (m *Member) PeerConnected(from port.MemberID, f port.Formats) {
 	m.history.Handshake(from, f)
 	m.inbox.Handshake(from)
 	m.formats.Handshake(from, f)
-	if m.bootstrap != nil && m.env.Err() == nil {
+	switch {
+	case m.env.Err() != nil:
+	case m.bootstrap != nil:
 		m.bootstrap.Handshake(from)
+	default:
+		m.census.Ask(from)
 	}
 }
 

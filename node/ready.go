@@ -311,6 +311,7 @@ func (m *Member) applyProposal(index, term uint64, e *logentry.Proposal) {
 		m.leaseLeader.BatchApplied(e.Requests, results)
 	}
 	if isLocal && fresh {
+		m.census.End()
 		m.proposals.Respond(e.Sequence, index, results)
 	}
 }

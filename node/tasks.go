@@ -83,6 +83,7 @@ func (m *Member) listTasks() tasks {
 		m.removal,
 		m.departures,
 		m.hints,
+		m.census,
 		m.leaderTransfers,
 		m.formats,
 		m.log.StallTask(),

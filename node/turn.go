@@ -113,9 +113,11 @@ func (m *Member) tickRaft() {
 		m.bootstrap.Tick()
 		return
 	}
-	if !m.pause.Active() && m.electionTimer.Runs() {
+	if !m.pause.Active() && m.electionTimer.Runs() && !m.census.StopsTimer() {
 		m.raft.Tick()
-		m.failover.Tick()
+		if !m.census.DefersCampaign() {
+			m.failover.Tick()
+		}
 	}
 	m.campaignAlone()
 }

@@ -173,6 +173,7 @@ func (m *Member) wirePeers(env *core.Env) {
 		Obsolete: func(from port.MemberID, msg *raftpb.Message) bool {
 			return m.storage.Transfers().Obsolete(from, msg) || m.departures.TakeResponse(from, msg)
 		},
+		Hold: func(msg *raftpb.Message) bool { return m.census.Hold(msg) },
 		Heartbeat: func(from port.MemberID, msg *raftpb.Message, report []byte) error {
 			return m.health.Observe(from, msg, report)
 		},
@@ -184,6 +185,7 @@ func (m *Member) wirePeers(env *core.Env) {
 	m.outbox = peer.NewOutbox(env.Config().Limits.AppendBytes, m.sendRaft)
 	m.formats = peer.NewFormats(env, ports, m.proposals, m.history.Origin)
 	m.hints = peer.NewCommitHints(env, ports, &m.raft, m.log)
+	m.census = peer.NewCensus(env, ports, m.log, m.formats, m.inbox)
 	m.failover = peer.NewFailover(env, ports, &m.raft, m.handleReadyWithin)
 	m.leaderTransfers = peer.NewLeaderTransfers(env, &m.raft)
 	m.heartbeats = peer.NewHeartbeats(env)

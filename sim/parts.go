@@ -148,6 +148,7 @@ var scenarios = []Part{
 
 // dataChecks examine the contents of the disks and the bucket.
 var dataChecks = []Part{
+	recoveryPart("volume snapshot", FaultPart, scenario.VolumeSnapshot),
 	recoveryPart("power loss", FaultPart, scenario.LosesPower),
 	recoveryPart("past", CheckPart, scenario.PointInTime),
 	bucketChecks[0],

@@ -2,9 +2,10 @@
 //
 // [Inbox] checks each incoming Raft message before Raft is stepped with it, and [Outbox]
 // merges outgoing ones. [Formats] tracks the format versions that the peers support, and upgrades
-// the cluster's. [Failover] starts an election soon after the leader's process exits. [CommitHints]
-// spreads committed membership changes while there is no leader. [LeaderTransfers] and [LeaderWait]
-// serve the calls that wait for a leader, and [Heartbeats] counts late heartbeats.
+// the cluster's. [Failover] starts an election soon after the leader's process exits, and [Census]
+// delays one that could lose writes. [CommitHints] spreads committed membership changes while there
+// is no leader. [LeaderTransfers] and [LeaderWait] serve the calls that wait for a leader, and
+// [Heartbeats] counts late heartbeats.
 //
 // # Invariants
 //

@@ -225,6 +225,16 @@ func (f *Formats) Handshake(from port.MemberID, formats port.Formats) {
 	}
 }
 
+// Reads reports whether a peer reads a format version. known is false if neither its handshake nor
+// the cluster's version tells.
+func (f *Formats) Reads(id port.MemberID, v format.Version) (reads, known bool) {
+	if handshake, ok := f.handshakes[id]; ok {
+		return handshake.Reads.Newest >= v, true
+	}
+	reads = f.env.Machine().Format() >= v
+	return reads, reads
+}
+
 // commonVersion returns the newest version that all members of the configuration read. It returns 0
 // if the upgrade must wait for a member that has not been active recently.
 func (f *Formats) commonVersion() format.Version {

@@ -52,6 +52,8 @@ type Hooks struct {
 	// Obsolete reports that a snapshot transfer or a removal has made a follower's response
 	// obsolete.
 	Obsolete func(from port.MemberID, msg *raftpb.Message) bool
+	// Hold is Census.Hold.
+	Hold func(*raftpb.Message) bool
 	// AnswerReadIndex answers a follower's MsgReadIndex without Raft, and reports whether it did.
 	AnswerReadIndex func(from port.MemberID, request *raftpb.Message) bool
 	// RejectEra reports that a message is from another history that began before data format 13.
@@ -132,7 +134,7 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 			return nil
 		}
 	}
-	if in.hooks.Obsolete(from, msg) {
+	if in.hooks.Obsolete(from, msg) || in.hooks.Hold(msg) {
 		return nil
 	}
 	if in.splitsBootstrap(msg) {

@@ -24,6 +24,9 @@
 //	KindLastRun           term uint64 | incarnation uint64
 //	KindAhead             term uint64 | last index uint64
 //	KindPing              a health report: see package health
+//	KindCensus            run uint64
+//	KindCensusResp        run uint64 | term uint64 | last entry | a committed entry, or zero;
+//	                      each as index uint64 | term uint64
 //
 // A message also carries its history: see Seal.
 //

@@ -48,6 +48,10 @@ const (
 	KindAhead byte = 16
 	// KindPing measures the round trip between two members.
 	KindPing byte = 17
+	// KindCensus asks where the receiver's log ends. It needs format.Census.
+	KindCensus byte = 18
+	// KindCensusResp is the response to KindCensus.
+	KindCensusResp byte = 20
 )
 
 // ErrShortMessage is returned by the decoders of messages for a truncated payload.
@@ -87,6 +91,10 @@ func MessageKind(payload []byte) string {
 		return "ahead"
 	case KindPing:
 		return "ping"
+	case KindCensus:
+		return "census"
+	case KindCensusResp:
+		return "census-answer"
 	case KindHash:
 		return "hash"
 	case KindValue:

@@ -66,13 +66,36 @@ func (in *Injector) Revert(s *cluster.Replica, revertAfter time.Duration, rng *p
 			markOldCopyLive.HitIf(!stopOthers)
 			restoreFiles()
 			restoreSentState()
-			damage.RecordCorruption(s)
-			s.Behind = current.End().Index
-			s.LacksUpTo = in.checks.Next
-			DisksOf(s).lostIncarnation = current.Incarnation
-			recordEvidence(in, s)
+			recordRevert(in, s, current)
 		})
 	})
+}
+
+// SnapshotVolumes copies a running member's disks. revert puts the copy back, once the member is
+// down. Such a copy has the member's last incarnation, so no request exposes it. The caller must
+// ensure that a voter with the forgotten entries can respond to the member.
+func (in *Injector) SnapshotVolumes(s *cluster.Replica) (revert func()) {
+	restoreFiles := s.Host.Save()
+	return func() {
+		current, err := wal.Verify(s.Host.Disk("wal").Durable())
+		if err != nil {
+			in.Failf("a crash leaves a valid WAL", "%s: %v", s.Name, err)
+			return
+		}
+		in.Story.Highlight("%s's disks revert to a volume snapshot", s.Name)
+		restoreFiles()
+		check.ForgetSentState(s)
+		recordRevert(in, s, current)
+	}
+}
+
+// recordRevert records that a member has lost the WAL that had describes.
+func recordRevert(in *Injector, s *cluster.Replica, had *wal.Summary) {
+	damage.RecordCorruption(s)
+	s.Behind = had.End().Index
+	s.LacksUpTo = in.checks.Next
+	DisksOf(s).lostIncarnation = had.Incarnation
+	recordEvidence(in, s)
 }
 
 // isOldCopy reports whether a member correctly reports its data as stale.

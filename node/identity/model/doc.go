@@ -11,6 +11,7 @@
 //     ever had, also from a disk that is lost since.
 //   - A crash is a member that takes no steps for a while. All modelled state is durable.
 //
-// Restored backups, forced starts and old copies of a data directory are not modelled. Neither are
-// terms, uncommitted entries, handshakes and dismissals, or any code of membership and boot.
+// Old copies of a data directory have a model of their own, for one election (census_test.go).
+// Restored backups and forced starts are not modelled. Neither are terms, uncommitted entries,
+// handshakes and dismissals, or any code of membership and boot.
 package model

@@ -95,6 +95,7 @@ var Floors = []Floor{
 	{"flood", 20, 100},
 	{"lag", 20, 75},
 	{"clean stop", 20, 90},
+	{"volume snapshot", 150, 100},
 	{"power loss", 1000, 100},
 	{"past", 60, 100},
 	{"shipped", 220, 100},

@@ -1,0 +1,195 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/wire"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+func campaignAtStart(c *core.Config) { c.CampaignAtStart = true }
+
+// newVolumeSnapshot commits writes while a member is down. It then stops the others, and takes one
+// back to a copy of its disk from before the writes. Only holder has them.
+func newVolumeSnapshot(
+	t *testing.T, holderID port.MemberID, writes int, change func(*core.Config),
+) (c *cluster, holder, copied, lagging *testMember) {
+	c = newCluster(t, 3, change)
+	holder = c.elect(holderID).raised()
+	copied, lagging = c.testMember(holderID%3+1), c.testMember((holderID+1)%3+1)
+	c.run(time.Second)
+	lagging.kill()
+	old := copied.disk.Clone()
+	for range writes {
+		holder.apply(put("acknowledged", 0))
+	}
+	holder.kill()
+	copied.kill()
+	copied.disk = old
+	c.run(time.Second) // until no message is in flight
+	return c, holder, copied, lagging
+}
+
+func (c *cluster) hasLeader() bool { return slices.ContainsFunc(c.members, (*testMember).leads) }
+
+// A single write is the hard case: its holder has not recorded the commit.
+func TestCensus_AVolumeSnapshotLosesNoWrite(t *testing.T) {
+	for name, change := range map[string]func(*core.Config){
+		"campaign at start": campaignAtStart,
+		"random timeouts":   nil,
+		"no pre-vote":       func(c *core.Config) { c.DisablePreVote = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			for id := range port.MemberID(3) {
+				for _, delay := range []time.Duration{0, 800 * time.Millisecond} {
+					c, holder, copied, lagging := newVolumeSnapshot(t, id+1, 1, change)
+					copied.open()
+					lagging.open()
+					c.run(delay)
+					holder.open()
+					if l := c.leader(); l != holder {
+						t.Fatalf("member %d is elected, and only %d has the write", l.id, holder.id)
+					}
+					c.until("all have the write", func() bool {
+						return copied.holds("acknowledged") && lagging.holds("acknowledged")
+					})
+				}
+			}
+		})
+	}
+}
+
+// mute makes a member respond to a census, but never win.
+func (c *cluster) mute(s *testMember) {
+	c.lose = func(from, _ port.MemberID, p []byte) bool {
+		return from == s.id && isRaft(p, raftpb.MsgPreVote)
+	}
+}
+
+func TestCensus_WaitsForALongerLogThatCannotWin(t *testing.T) {
+	c, holder, copied, lagging := newVolumeSnapshot(t, 1, 1, campaignAtStart)
+	c.mute(holder)
+	start := c.now()
+	for _, s := range []*testMember{holder, copied, lagging} {
+		s.open()
+	}
+	c.leader()
+	timeout := holder.member.env.ElectionTimeout()
+	if waited := c.now() - start; waited < 5*timeout || waited > 6*timeout {
+		t.Errorf("the election came after %v", waited)
+	}
+}
+
+func TestCensus_NeverElectsALogWithoutAKnownCommit(t *testing.T) {
+	c, holder, copied, lagging := newVolumeSnapshot(t, 1, 5, campaignAtStart)
+	c.mute(holder)
+	for _, s := range []*testMember{holder, copied, lagging} {
+		s.open()
+	}
+	c.run(time.Second)
+	holder.kill()
+	if c.run(time.Minute); c.hasLeader() {
+		t.Fatal("a log without the committed entries is elected")
+	}
+	warnings := strings.Join(copied.lines[port.Warn], "\n")
+	if strings.Count(warnings, "votes only for a candidate") != 1 {
+		t.Errorf("the warnings are:\n%s", warnings)
+	}
+	// The operator gives the holder up, as both logs advise.
+	for _, s := range []*testMember{copied, lagging} {
+		s.kill()
+		s.open()
+	}
+	c.leader().apply(put("afterwards", 0))
+}
+
+// restartTime returns how long some members of three take to elect a leader after a power loss.
+func restartTime(t *testing.T, known format.Version, ids ...port.MemberID) time.Duration {
+	c := newCluster(t, 3, func(c *core.Config) {
+		c.CampaignAtStart = true
+		c.KnownFormat = known
+	})
+	c.elect(1).apply(put("before", 0))
+	c.run(time.Second)
+	for _, s := range c.members {
+		s.kill()
+	}
+	c.run(time.Second)
+	start := c.now()
+	for _, id := range ids {
+		c.testMember(id).open()
+	}
+	c.leader()
+	return c.now() - start
+}
+
+func TestCensus_DelaysOnlyForASilentVoter(t *testing.T) {
+	const tick, timeout = 100 * time.Millisecond, time.Second
+	for _, tc := range []struct {
+		ids  []port.MemberID
+		most time.Duration
+	}{
+		{[]port.MemberID{1, 2, 3}, tick},
+		{[]port.MemberID{2, 3}, timeout + tick},
+	} {
+		with := restartTime(t, format.Census, tc.ids...)
+		without := restartTime(t, format.Census-1, tc.ids...)
+		if with-without > tc.most {
+			t.Errorf("members %v elect a leader after %v, and without a census after %v",
+				tc.ids, with, without)
+		}
+	}
+}
+
+// The census of a rolling restart is over before the leader fails.
+func TestCensus_DoesNotDelayAFailover(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	one := c.elect(1).raised()
+	for _, s := range c.members[1:] {
+		s.kill()
+		s.open()
+		s.apply(put("published", 0))
+	}
+	c.lose = func(_, _ port.MemberID, p []byte) bool {
+		if wire.Kind(p) == wire.KindCensus {
+			t.Error("a member that has caught up takes a census")
+		}
+		return false
+	}
+	one.kill()
+	c.leader()
+}
+
+// An older build would log each request as an unknown message, and never respond.
+func TestCensus_NeitherAsksNorAwaitsAnOlderBuild(t *testing.T) {
+	c := newSeats(t, 3, campaignAtStart)
+	c.testMember(3).known = format.Census - 1
+	c.lose = func(from, to port.MemberID, p []byte) bool {
+		if (from == 3 || to == 3) && wire.Kind(p) == wire.KindCensus {
+			t.Errorf("member %d asks member %d", from, to)
+		}
+		return false
+	}
+	for _, s := range c.members {
+		s.open()
+	}
+	c.elect(1).apply(put("before", 0))
+	for _, s := range c.members {
+		s.kill()
+	}
+	c.run(time.Second)
+	start := c.now()
+	for _, s := range c.members {
+		s.open()
+	}
+	if l := c.leader(); c.now()-start >= l.member.env.ElectionTimeout() {
+		t.Errorf("the election came after %v", c.now()-start)
+	}
+}

@@ -1,0 +1,83 @@
+package identity
+
+import "github.com/detcd/detcd/node/storage/wal"
+
+// longestLogTimeouts is the number of election timeouts in which the longest log can win.
+const longestLogTimeouts = 5
+
+// Census decides which logs a restarted member may help to elect. The member cannot know whether
+// its disk still has all the entries that it acknowledged, so it asks the other voters for theirs.
+//
+// A quorum with an old copy looks like an honest one. So each objection that could delay an honest
+// quorum ends after a while. The zero value has no responses.
+type Census struct {
+	// longest and committed are the most up-to-date log and committed entry among the responses.
+	longest, committed wal.LogEnd
+	// hadQuorum is set once a quorum has responded, counting this member.
+	hadQuorum bool
+	// silentTicks and longestTicks are how long the two bounded objections have lasted.
+	silentTicks, longestTicks int
+}
+
+// Turnout counts the voters, as the restarted member knows them.
+type Turnout struct {
+	Voters int
+	// Silent voters may still respond.
+	Silent int
+}
+
+// HasQuorum reports whether the voters that are not silent could elect a leader.
+func (t Turnout) HasQuorum() bool { return 2*t.Silent < t.Voters }
+
+// Objection is a reason not to help a candidate.
+type Objection uint8
+
+// The objections, from the weakest.
+const (
+	NoObjection Objection = iota
+	// SilentVoter lasts one election timeout: a voter that has not responded may have more.
+	SilentVoter
+	// LongerLog lasts longestLogTimeouts: a voter has more entries, which may be acknowledged.
+	LongerLog
+	// LacksCommitted has no bound. With intact disks, no quorum would elect that candidate either.
+	LacksCommitted
+)
+
+// Record takes a voter's response: its last entry, and an entry that it knows to be committed.
+func (c *Census) Record(last, committed wal.LogEnd) {
+	if last.After(c.longest) {
+		c.longest = last
+		c.longestTicks = 0
+	}
+	if committed.After(c.committed) {
+		c.committed = committed
+	}
+}
+
+// Tick advances the waits, if an election is possible. A member with an outdated list of voters
+// may never see a quorum, so a delayed election counts too. The first quorum restarts the waits,
+// as the remaining voters tend to return together with it.
+func (c *Census) Tick(t Turnout, delaysElection bool) {
+	if t.HasQuorum() && !c.hadQuorum {
+		c.hadQuorum = true
+		c.silentTicks = 0
+		c.longestTicks = 0
+	}
+	if c.hadQuorum || delaysElection {
+		c.silentTicks++
+		c.longestTicks++
+	}
+}
+
+// Judge returns the strongest objection to a candidate whose log ends at last.
+func (c *Census) Judge(last wal.LogEnd, t Turnout, electionTicks int) Objection {
+	switch {
+	case c.committed.After(last):
+		return LacksCommitted
+	case c.longest.After(last) && c.longestTicks <= longestLogTimeouts*electionTicks:
+		return LongerLog
+	case t.Silent > 0 && c.silentTicks < electionTicks:
+		return SilentVoter
+	}
+	return NoObjection
+}

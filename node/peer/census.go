@@ -1,0 +1,264 @@
+package peer
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/storage/raftlog"
+	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/node/wire"
+	"github.com/detcd/detcd/statemachine/format"
+)
+
+var (
+	markVoteHeld     = mark.New("a restarted member holds an election message for its census")
+	markVoteReleased = mark.New("a restarted member releases an election message that it has held")
+	markLateCensus   = mark.Rare("a census response is for an earlier process, or another era")
+)
+
+// Census is the task that keeps a restarted member from electing a shorter log than another
+// voter's. It exchanges the messages, and identity.Census decides. See node/members.md.
+//
+// It only delays election messages and this member's election timer, so Raft's safety does not
+// depend on it. It holds a message instead of dropping it, as the candidate would retry only after
+// an election timeout.
+type Census struct {
+	core.NopTask
+	env     *core.Env
+	ports   *Ports
+	log     *raftlog.Log
+	formats *Formats
+	// step is Inbox.Step.
+	step func(port.MemberID, *raftpb.Message) error
+
+	active    bool
+	rule      identity.Census
+	responded []port.MemberID
+	// held has the last election message of each peer, if there is an objection to it.
+	held []*raftpb.Message
+	// holder is the last voter that reported a committed entry beyond this member's log.
+	holder port.MemberID
+	// lackingTicks counts the ticks without a leader in which this member has known of that entry.
+	lackingTicks int
+}
+
+// NewCensus returns the census of a member that starts.
+func NewCensus(
+	env *core.Env, ports *Ports, log *raftlog.Log, formats *Formats, inbox *Inbox,
+) *Census {
+	return &Census{env: env, ports: ports, log: log, formats: formats, step: inbox.Step,
+		active: env.Config().KnownFormat >= format.Census}
+}
+
+// End must be called once the log is known to lack nothing: it is uninitialized, or an entry
+// that this process has proposed is applied. That entry follows all that the member acknowledged
+// before it started.
+func (c *Census) End() {
+	c.active = false
+	c.held = nil
+}
+
+// Tick implements core.Task. Without a leader it asks all voters again, as their logs may have
+// grown since.
+func (c *Census) Tick(port.Instant) {
+	if !c.active || c.env.Stopping() || c.env.Err() != nil {
+		return
+	}
+	leaderless := c.env.Leader() == 0
+	for _, id := range c.env.ConfState().GetVoters() {
+		if voter := port.MemberID(id); leaderless || c.isSilent(voter) {
+			c.Ask(voter)
+		}
+	}
+	c.rule.Tick(c.turnout(), len(c.held) > 0)
+	c.release()
+	if leaderless && c.judge(c.lastEntry()) == identity.LacksCommitted {
+		c.reportLacking()
+	}
+}
+
+// reportLacking explains the only wait without a bound, once it has outlasted any election.
+func (c *Census) reportLacking() {
+	const electionTimeouts = 10
+	c.lackingTicks++
+	if c.lackingTicks == electionTimeouts*c.env.Config().ElectionTicks {
+		c.env.Log(port.Warn, "this member votes only for a candidate with the committed entries "+
+			"that another member has reported. Start or reconnect that member. If it is lost for "+
+			"good, restart this one: writes that no other member has are then lost",
+			"member", c.holder)
+	}
+}
+
+// Ask asks a peer where its log ends, if it is a voter whose build can respond. Call it after each
+// handshake, so that a response precedes the first election.
+func (c *Census) Ask(id port.MemberID) {
+	reads, _ := c.formats.Reads(id, format.Census)
+	if c.active && reads && id != c.env.ID() && c.isVoter(id) {
+		request := []byte{wire.KindCensus}
+		request = binary.LittleEndian.AppendUint64(request, c.env.Config().RunID)
+		c.ports.Network.Send(id, port.Urgent, request)
+	}
+}
+
+// ReceiveRequest tells a peer where this member's log ends.
+func (c *Census) ReceiveRequest(from port.MemberID, payload []byte) error {
+	if len(payload) != censusRequestBytes {
+		return wire.ErrShortMessage
+	}
+	response := censusResponse{
+		run:  binary.LittleEndian.Uint64(payload[1:]),
+		term: c.env.Term(),
+		last: c.lastEntry(),
+	}
+	// The entries of the first term were not replicated, and may differ between old builds.
+	if index, term := c.env.Machine().Applied(); term > core.FirstTerm {
+		response.committed = wal.LogEnd{Index: index, Term: term}
+	}
+	c.ports.Network.Send(from, port.Urgent, response.encode())
+	return nil
+}
+
+// ReceiveResponse records where a voter's log ends.
+func (c *Census) ReceiveResponse(from port.MemberID, payload []byte) error {
+	r, err := decodeCensusResponse(payload)
+	if err != nil || !c.active || !c.isVoter(from) {
+		return err
+	}
+	if r.run != c.env.Config().RunID || core.EraOf(r.term) != core.EraOf(c.env.Term()) {
+		markLateCensus.Hit()
+		return nil
+	}
+	if c.isSilent(from) {
+		c.responded = append(c.responded, from)
+	}
+	if r.committed.After(c.lastEntry()) {
+		c.holder = from
+	}
+	c.rule.Record(r.last, r.committed)
+	c.release()
+	return nil
+}
+
+// Hold takes a message that would help to elect a log to which there is an objection, and reports
+// whether it did.
+func (c *Census) Hold(msg *raftpb.Message) bool {
+	if !c.active || !c.objectsTo(msg) {
+		return false
+	}
+	markVoteHeld.Hit()
+	sameSender := func(m *raftpb.Message) bool { return m.GetFrom() == msg.GetFrom() }
+	c.held = append(slices.DeleteFunc(c.held, sameSender), msg)
+	return true
+}
+
+// DefersCampaign reports whether this member has no leader, and may not elect itself yet.
+func (c *Census) DefersCampaign() bool {
+	return c.active && c.env.Leader() == 0 && c.judge(c.lastEntry()) != identity.NoObjection
+}
+
+// StopsTimer is DefersCampaign once a quorum has responded. Until then the member campaigns as
+// usual, as the voters that it lists may be outdated, and Hold takes the votes.
+func (c *Census) StopsTimer() bool { return c.DefersCampaign() && c.turnout().HasQuorum() }
+
+// release steps Raft with the held messages to which there is no objection any more.
+func (c *Census) release() {
+	held := c.held
+	c.held = nil
+	if c.env.Leader() != 0 {
+		return // that election is over
+	}
+	for _, msg := range held {
+		if c.objectsTo(msg) {
+			c.held = append(c.held, msg)
+			continue
+		}
+		markVoteReleased.Hit()
+		// Raft refuses only the response of a member that was removed meanwhile.
+		_ = c.step(port.MemberID(msg.GetFrom()), msg)
+	}
+}
+
+func (c *Census) objectsTo(msg *raftpb.Message) bool {
+	switch msg.GetType() {
+	case raftpb.MsgPreVote, raftpb.MsgVote:
+		// Raft rejects an old term, and so tells the candidate the new one. A context marks a
+		// leadership transfer, which goes only to a follower with the leader's whole log.
+		return msg.GetTerm() >= c.env.Term() && len(msg.GetContext()) == 0 &&
+			c.judge(wal.LogEnd{Index: msg.GetIndex(), Term: msg.GetLogTerm()}) != identity.NoObjection
+	case raftpb.MsgPreVoteResp, raftpb.MsgVoteResp:
+		return !msg.GetReject() && c.judge(c.lastEntry()) != identity.NoObjection
+	}
+	return false
+}
+
+func (c *Census) judge(candidate wal.LogEnd) identity.Objection {
+	return c.rule.Judge(candidate, c.turnout(), c.env.Config().ElectionTicks)
+}
+
+func (c *Census) turnout() identity.Turnout {
+	voters := c.env.ConfState().GetVoters()
+	t := identity.Turnout{Voters: len(voters)}
+	for _, id := range voters {
+		if c.isSilent(port.MemberID(id)) {
+			t.Silent++
+		}
+	}
+	return t
+}
+
+// isSilent reports whether a voter may still respond. One that runs an older build never will.
+func (c *Census) isSilent(id port.MemberID) bool {
+	reads, known := c.formats.Reads(id, format.Census)
+	return id != c.env.ID() && !slices.Contains(c.responded, id) && (reads || !known)
+}
+
+func (c *Census) isVoter(id port.MemberID) bool {
+	return slices.Contains(c.env.ConfState().GetVoters(), uint64(id))
+}
+
+func (c *Census) lastEntry() wal.LogEnd {
+	return wal.LogEnd{Index: c.log.LastIndex(), Term: c.log.LastTerm()}
+}
+
+const (
+	censusRequestBytes  = 1 + 8
+	censusResponseBytes = 1 + 6*8
+)
+
+// censusResponse is a message of wire.KindCensusResp.
+type censusResponse struct {
+	// run is the request's core.Config.RunID. An incarnation would not do: an old copy reuses it.
+	run uint64
+	// term is the sender's, and identifies its era.
+	term            uint64
+	last, committed wal.LogEnd
+}
+
+func (r censusResponse) encode() []byte {
+	b := append(make([]byte, 0, censusResponseBytes), wire.KindCensusResp)
+	for _, n := range [...]uint64{
+		r.run, r.term, r.last.Index, r.last.Term, r.committed.Index, r.committed.Term,
+	} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	return b
+}
+
+func decodeCensusResponse(b []byte) (censusResponse, error) {
+	if len(b) != censusResponseBytes {
+		return censusResponse{}, wire.ErrShortMessage
+	}
+	field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
+	return censusResponse{
+		run:       field(0),
+		term:      field(1),
+		last:      wal.LogEnd{Index: field(2), Term: field(3)},
+		committed: wal.LogEnd{Index: field(4), Term: field(5)},
+	}, nil
+}

@@ -75,7 +75,7 @@ type Member struct {
 	promotions *membership.Promotions
 	startup    *membership.Startup
 	noQuorum   *membership.QuorumWarning
-	tokenKeys  *membership.TokenKeys
+	signingKey *membership.SigningKey
 
 	leaseClient *lease.Client
 	leaseLeader *lease.Leader

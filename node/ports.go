@@ -48,8 +48,7 @@ type Ports struct {
 	// Serves reports whether clients are being served, which may need checks after Joined. Until
 	// then the member does not request to become a voter. Nil: clients are served at once.
 	Serves func() bool
-	// TokenKey generates a secret token signing key (membership.TokenKeys). Nil: as leader, this
-	// member keeps a restored cluster's key, and no member joins.
+	// TokenKey generates the secret that signs a shadow's tokens before format.SigningKeys.
 	TokenKey func() string
 	// Space measures free memory and disk space (quota.SpaceMonitor). Nil: both are unlimited.
 	Space *quota.SpacePorts

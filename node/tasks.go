@@ -96,7 +96,7 @@ func (m *Member) listTasks() tasks {
 		m.handover, // after health
 		m.electionTimer,
 		m.startup,
-		m.tokenKeys,
+		m.signingKey,
 		store.Budget,
 		m.scrubber,
 		m.valueRepair.ScrubTask(),
@@ -115,7 +115,7 @@ var _ = [...]core.Applier{
 	(*integrity.CompactionHashes)(nil),
 	(*membership.Removal)(nil),
 	(*membership.Startup)(nil),
-	(*membership.TokenKeys)(nil),
+	(*membership.SigningKey)(nil),
 	(*shadow.SourceReads)(nil),
 	(*backup.Uploader)(nil),
 	spaceTask{},

@@ -82,10 +82,9 @@ func (m *Member) splitPorts() {
 			HistoryLane:  p.HistoryLane,
 		},
 		membership: membership.Ports{
-			Network:  p.Network,
-			Joined:   p.Joined,
-			Serves:   p.Serves,
-			TokenKey: p.TokenKey,
+			Network: p.Network,
+			Joined:  p.Joined,
+			Serves:  p.Serves,
 		},
 		lease:  lease.Ports{Network: p.Network},
 		quota:  quota.Ports{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
@@ -225,10 +224,10 @@ func (m *Member) wireMembership(env *core.Env) {
 	m.removal = membership.NewRemoval(env, m.admission, m.retire)
 	m.departures = membership.NewDepartures(env, ports, m.log, m.proposals, m.departed)
 	m.promotions = membership.NewPromotions(env, ports, m.changes)
-	m.startup = membership.NewStartup(env, ports, m.proposals, m.changes,
+	m.signingKey = membership.NewSigningKey(env, m.proposals)
+	m.startup = membership.NewStartup(env, ports, m.proposals, m.changes, m.signingKey,
 		m.storage.Transfers().Installing)
 	m.noQuorum = membership.NewQuorumWarning(env, ports, func() bool { return m.bootstrap == nil })
-	m.tokenKeys = membership.NewTokenKeys(env, ports, m.log, m.proposals)
 }
 
 // wireServices builds the top layers: leases, quotas, backups and the shadow.

@@ -176,7 +176,7 @@ var (
 	markAuthAlreadyEnabled = mark.Rare("AuthEnable is applied while authentication is enabled")
 )
 
-// enableAuth enables authentication. key will sign the tokens.
+// enableAuth enables authentication. Before format.SigningKeys, key will sign the tokens.
 func (m *Machine) enableAuth(key string) error {
 	root, exists := m.users.Get(user{name: RootName})
 	switch {
@@ -190,7 +190,7 @@ func (m *Machine) enableAuth(key string) error {
 	}
 	markAuthEnabled.Hit()
 	m.auth.enabled = true
-	m.auth.tokenKey = []byte(key)
+	m.setTokenKey([]byte(key))
 	return nil
 }
 

@@ -164,6 +164,7 @@ func (m *Machine) setMember(c logentry.MemberChange) {
 	case logentry.Remove:
 		m.members.Delete(member)
 		m.sessions.Delete(session{proposer: member.ID})
+		m.signingKeys.Delete(signingKeys{member: member.ID})
 		m.removed.Put(member.ID)
 		m.beginDeparture(member)
 		return
@@ -214,6 +215,10 @@ func pbMembers(members []logentry.MemberInfo) []*pb.Member {
 // publishMember stores a member's attributes. For an unknown member, the request is a
 // DepartureDone.
 func (m *Machine) publishMember(r *membershippb.ClusterMemberAttrSetRequest) {
+	if key, isKey := logentry.SigningKeyOf(r); isKey && m.format >= format.SigningKeys {
+		m.addSigningKey(r.GetMember_ID(), key)
+		return
+	}
 	member, ok := m.members.Get(logentry.MemberInfo{ID: r.GetMember_ID()})
 	if !ok {
 		m.endDeparture(r.GetMember_ID())

@@ -13,6 +13,9 @@ func (m *Machine) RecoverAsNew(members []logentry.MemberInfo, confState []byte) 
 	for _, s := range m.sessions.Rows() {
 		m.sessions.Delete(s)
 	}
+	for _, row := range m.signingKeys.Rows() {
+		m.signingKeys.Delete(row)
+	}
 	for _, id := range m.removed.Rows() {
 		m.removed.Delete(id)
 	}
@@ -50,7 +53,7 @@ func (m *Machine) ResetClusterIdentity(tokenKey []byte) {
 	}
 	m.following = Following{}
 	if m.auth.enabled {
-		m.auth.tokenKey = tokenKey
+		m.setTokenKey(tokenKey)
 	}
 	m.clusterVersion = ""
 	m.downgrade = Downgrade{}

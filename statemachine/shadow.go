@@ -262,7 +262,8 @@ func (m *Machine) syncUsers(a *logentry.ImportedAuth) error {
 	m.auth.revision = revision
 	switch {
 	case a.Enabled && !m.auth.enabled:
-		m.auth.enabled, m.auth.tokenKey = true, slices.Clone(a.TokenKey)
+		m.auth.enabled = true
+		m.setTokenKey(a.TokenKey)
 	case !a.Enabled && m.auth.enabled:
 		m.auth.enabled = false
 		m.auth.tokenKey = nil

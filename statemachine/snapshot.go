@@ -40,6 +40,7 @@ import (
 //	C  hot key or range, from format version 10 (hotkeys.go)
 //	V  copy of a hot key's value; by key
 //	F  staged piece of a shadow's revision, from format version 12; by number
+//	K  the signing keys of a member, from format version 15; by member
 //	T  trailer: number of earlier records, state hash, xxhash64 of all bytes before this field
 //
 // All records but the trailer are the items of a Walk, in its order. Format version 2 differs from

@@ -25,6 +25,8 @@ type tables struct {
 	hotRanges table.Table[hotRange]    // single keys, then ranges
 	copies    table.Table[valueCopy]   // by key
 	staged    table.Table[stagedPiece] // by number
+
+	signingKeys table.Table[signingKeys] // by member
 }
 
 func newTables(totals *table.Totals) tables {
@@ -103,6 +105,13 @@ func newTables(totals *table.Totals) tables {
 			Decode: decodeStagedPiece,
 			Size:   func(stagedPiece) int64 { return 0 },
 		}),
+		signingKeys: table.New(totals, table.Schema[signingKeys]{
+			Kind:   'K',
+			Less:   func(a, b signingKeys) bool { return a.member < b.member },
+			Append: signingKeys.append,
+			Decode: decodeSigningKeys,
+			Size:   func(signingKeys) int64 { return 0 },
+		}),
 	}
 }
 
@@ -110,7 +119,7 @@ func newTables(totals *table.Totals) tables {
 func (t *tables) all() []table.Any {
 	return []table.Any{&t.leases, &t.leaseKeys, &t.sessions, &t.members, &t.removed, &t.alarms,
 		&t.users, &t.roles, &t.hotRanges,
-		&t.copies, &t.staged}
+		&t.copies, &t.staged, &t.signingKeys}
 }
 
 func (s session) append(b []byte) []byte {

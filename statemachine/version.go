@@ -27,6 +27,7 @@ func (m *Machine) formatAllows(e *logentry.Proposal) bool {
 
 func (m *Machine) setFormat(to format.Version) {
 	m.format = to
+	m.setTokenKey(m.auth.tokenKey)
 	m.store.AllowFiles(to >= format.ValueFiles)
 }
 

@@ -199,9 +199,6 @@ func (v *View) LeaseKeys(id int64) (keys [][]byte) {
 // Auth returns whether authentication is enabled, and the auth revision, which starts at 1.
 func (v *View) Auth() (enabled bool, revision uint64) { return v.auth.enabled, v.auth.revision }
 
-// TokenKey returns the token signing key. It is empty while authentication is disabled.
-func (v *View) TokenKey() []byte { return v.auth.tokenKey }
-
 // Users returns the sorted names of all users.
 func (v *View) Users() (names []string) {
 	v.users.Scan(func(u user) bool {

@@ -44,7 +44,7 @@ func TestCVE_2026_33413_EveryCallIsJudged(t *testing.T) {
 	b.Apply(&pb.InternalRaftRequest{Put: &pb.PutRequest{Key: []byte("e/7"), Lease: 7}})
 	b.Grant(70)
 	enableAuth(t, b)
-	srv, address := openedServer(t, b, func(c *Config) { c.Tokens = token.NewSimple(7, time.Hour, time.Now) })
+	srv, address := openedServer(t, b, func(c *Config) { c.Tokens = token.NewSimple(7, token.NewKey([32]byte{}), time.Hour, time.Now) })
 	defer closed(srv, t.Context())
 	conn, ctx := bare(t, address), apitest.TimeoutContext(t)
 	login, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: "guest", Password: "g"})
@@ -101,7 +101,7 @@ func TestObserve_EndsWithTheRightToSeeTheElection(t *testing.T) {
 	} {
 		b := apitest.NewSingle()
 		b.Put("e/1", "leads")
-		tokens := token.NewSimple(7, time.Hour, time.Now)
+		tokens := token.NewSimple(7, token.NewKey([32]byte{}), time.Hour, time.Now)
 		elections := v3electionpb.NewElectionClient(bare(t, opened(t, b, func(c *Config) { c.Tokens = tokens })))
 		ctx := metadata.AppendToOutgoingContext(apitest.TimeoutContext(t), rpctypes.TokenFieldNameGRPC, enable(t, b, tokens))
 		stream, err := elections.Observe(ctx, &v3electionpb.LeaderRequest{Name: []byte("e")})

@@ -48,7 +48,7 @@ func newLoggedMember(t *testing.T, mode string) *loggedMember {
 	}
 	grant := &pb.AuthUserGrantRoleRequest{User: testName, Role: "root"}
 	m.apply(&pb.InternalRaftRequest{AuthUserGrantRole: grant})
-	tokens := token.NewSimple(7, time.Hour, time.Now)
+	tokens := token.NewSimple(7, token.NewKey([32]byte{}), time.Hour, time.Now)
 	v := m.AcquireView()
 	defer v.Release()
 	m.tokens = map[string]string{"": secret}

@@ -84,7 +84,7 @@ func TestTokens_OneThatHasEndedBeginsNoWatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kinds := map[string]call.Tokens{"simple": token.NewSimple(7, ttl, now), "jwt": signed}
+	kinds := map[string]call.Tokens{"simple": token.NewSimple(7, token.NewKey([32]byte{}), ttl, now), "jwt": signed}
 	for name, tokens := range kinds {
 		t.Run(name, func(t *testing.T) {
 			b := apitest.NewSingle()

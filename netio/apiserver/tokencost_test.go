@@ -63,7 +63,7 @@ func BenchmarkCarry(b *testing.B) {
 // on, or nobody's.
 func carried(t testing.TB, user bool) (put, get func() error) {
 	backend := apitest.NewSingle()
-	tokens := token.NewSimple(7, time.Hour, time.Now)
+	tokens := token.NewSimple(7, token.NewKey([32]byte{}), time.Hour, time.Now)
 	all, l := linesTo(t, backend, func(c *Config) { c.Tokens = tokens }), new(line)
 	if user {
 		all.header.Set(rpctypes.TokenFieldNameGRPC, enable(t, backend, tokens))

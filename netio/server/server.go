@@ -41,6 +41,7 @@ import (
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/node/api/token"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
@@ -83,6 +84,7 @@ type instance struct {
 	sockets     *peerSockets
 	peers       *peerNetwork
 	apiServer   *apiserver.Server
+	signingKey  token.Key
 	// listeners queue connections in the kernel until the member is ready, or awaitJoined opens
 	// them.
 	listeners  []listener
@@ -251,6 +253,7 @@ func (s *instance) startMember(identity boot.Identity) (err error) {
 		RunID:           rand.Uint64(),
 		Name:            c.Name,
 		ClientURLs:      listen.FormatURLs(c.AdvertiseClientURLs),
+		SigningKey:      s.signingKey.Public(),
 		StrictReconfig:  c.StrictReconfig,
 		TickInterval:    c.HeartbeatInterval,
 		ElectionTicks:   electionTicks(c),
@@ -314,7 +317,8 @@ func (s *instance) openAPIServer(identity boot.Identity, lines *logging.Lines) (
 	limits.MaxLearners = c.MaxLearners
 	limits.StrictReconfig = c.StrictReconfig
 	limits.QuotaBytes = quotaBytes(c)
-	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster)
+	s.signingKey = secrets.NewSigningKey()
+	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster, s.signingKey)
 	if err != nil {
 		return err
 	}

@@ -1,14 +1,12 @@
 package server
 
 import (
-	"bytes"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/apiserver"
 	"github.com/detcd/detcd/node/inspectpb"
-	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -89,7 +87,7 @@ func (s *instance) canAuthenticate(v *statemachine.View) bool {
 	}
 	if enabled, _ := v.Auth(); enabled {
 		// Anyone who has the backup can sign tokens with a restored key.
-		return !bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix))
+		return !v.HasRestoredTokenKey()
 	}
 	// Once root exists, the next entry may have enabled authentication. Its commit index need not
 	// have reached this member's WAL.

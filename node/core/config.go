@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Config is the configuration of a member. The zero value of an optional field selects its default.
@@ -37,6 +38,9 @@ type Config struct {
 	// Name and ClientURLs are the attributes that the member publishes. See Ports.Joined.
 	Name       string
 	ClientURLs []string
+	// SigningKey verifies the tokens that this process issues. Unless it is zero, the member
+	// publishes it.
+	SigningKey logentry.SigningKey
 	// ClaimVote makes a learner that has replaced a voter request its promotion after it joins.
 	ClaimVote bool
 	// StrictReconfig is the value of Change.Strict for that promotion.

@@ -17,8 +17,6 @@ type Proposer interface {
 	ProposeChange(c *logentry.MemberChange, patience Cancellation, done func(Applied, error))
 	// ProposeInTerm proposes a request at the leader. It enters the log in this term, or never.
 	ProposeInTerm(request *pb.InternalRaftRequest, done func(Applied, error))
-	// ProposePairInTerm is ProposeInTerm for two signed requests that must share an entry.
-	ProposePairInTerm(first, second *pb.InternalRaftRequest, done func(Applied, error))
 	// ProposeFormat is ProposeInTerm for an upgrade of the cluster's format version.
 	ProposeFormat(to format.Version, done func(Applied, error))
 	// ProposeBackupNote is ProposeInTerm for the progress of the continuous backup.

@@ -3,8 +3,8 @@
 //   - [Bootstrap] decides how a member with an empty or restored data directory initializes its
 //     log, and [Admission] responds to its probes at the other members.
 //   - [History] keeps members with different data apart.
-//   - [Startup] makes a member ready for clients, and [TokenKeys] replaces the token signing key
-//     of a restored cluster.
+//   - [Startup] makes a member ready for clients, and [SigningKey] publishes the key that
+//     verifies its tokens.
 //   - [Changes] validates and proposes membership changes, and [Promotions] promotes learners.
 //   - [Removal] stops a removed member, and [Departures] tracks it at the remaining members.
 //

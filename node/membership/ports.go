@@ -6,8 +6,7 @@ import (
 
 // Ports are the ports of the membership layer. The functions may be nil; see node.Ports.
 type Ports struct {
-	Network  port.Network
-	Joined   func()
-	Serves   func() bool
-	TokenKey func() string
+	Network port.Network
+	Joined  func()
+	Serves  func() bool
 }

@@ -16,15 +16,17 @@ import (
 // nothing if that port is nil.
 //
 // The member publishes its name and client URLs, which requires a quorum. It then waits for the
-// cluster version, from which clients infer the supported features, and for a secret token signing
-// key (see TokenKeys). A new voter also waits until it counts towards the quorum, so that
-// another member can be stopped once this one is healthy.
+// cluster version, from which clients infer the supported features, and for its SigningKey. With
+// authentication, a restored cluster waits for the format that retires its shared key. A new voter
+// also waits until it counts towards the quorum, so that another member can be stopped once this
+// one is healthy.
 type Startup struct {
 	core.NopTask
 	env           *core.Env
 	ports         *Ports
 	propose       func(core.Priority, *pb.InternalRaftRequest, func(core.Applied, error))
 	requestChange func(Change, func(core.Applied, error))
+	signingKey    *SigningKey
 	installing    func() bool // a snapshot is being received
 
 	inflight bool // a request is in flight
@@ -34,16 +36,20 @@ type Startup struct {
 	joined    bool
 	promoted  bool
 
+	reportedKey bool // the wait for a newer format is logged
+
 	attempts int // promotion requests so far
 	retryIn  int // ticks until the next one
 }
 
 // NewStartup returns the task that makes a member ready for clients.
 func NewStartup(
-	env *core.Env, ports *Ports, p core.Proposer, ch *Changes, installing func() bool,
+	env *core.Env, ports *Ports, p core.Proposer, ch *Changes, key *SigningKey,
+	installing func() bool,
 ) *Startup {
 	return &Startup{
-		env: env, ports: ports, propose: p.Propose, requestChange: ch.Request, installing: installing,
+		env: env, ports: ports, propose: p.Propose, requestChange: ch.Request, signingKey: key,
+		installing: installing,
 	}
 }
 
@@ -70,7 +76,15 @@ func (s *Startup) AfterApply(uint64) {
 	}
 	v := s.env.Machine().Published()
 	self, _ := v.Member(uint64(s.env.ID()))
-	if !self.Pending && v.ClusterVersion() != "" && !hasRestoredKey(v) && !s.env.ShadowPending() {
+	switch {
+	case self.Pending, v.ClusterVersion() == "", s.signingKey.Due(), s.env.ShadowPending():
+	case v.HasRestoredTokenKey():
+		if !s.reportedKey {
+			s.reportedKey = true
+			s.env.Log(port.Warn, "this restored cluster serves no clients while its data format "+
+				"has a token key that is no secret: run this version of detcd on all members")
+		}
+	default:
 		s.joined = true
 		s.env.AfterTurn(s.ports.Joined)
 	}

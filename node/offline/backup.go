@@ -12,7 +12,6 @@ import (
 
 	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/core"
-	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -186,5 +185,5 @@ func restoredTokenKey(cluster uint64, users iter.Seq2[[]byte, []byte]) []byte {
 	for name, hash := range users {
 		fmt.Fprintf(h, "%q %q\n", name, hash)
 	}
-	return hex.AppendEncode([]byte(membership.RestoredKeyPrefix), h.Sum(nil))
+	return hex.AppendEncode([]byte(statemachine.RestoredTokenKey), h.Sum(nil))
 }

@@ -74,8 +74,6 @@ type pendingRequest struct {
 	note         *logentry.Proposal     // the progress of the backup, still without an origin
 	// term is the only term in which the proposal may enter the log; 0: any. See ProposeInTerm.
 	term uint64
-	// paired puts the proposal into the batch of the preceding one, even if that batch is full.
-	paired bool
 }
 
 // batchState is the state of a batch. Its proposal is encoded once, however often it is sent.
@@ -295,9 +293,8 @@ func (p *Proposals) CanJoin(b *proposalBatch, r *pendingProposal) bool {
 	first := &b.Requests()[0].Payload
 	full := len(b.Requests()) >= p.env.Config().MaxBatchRequests ||
 		b.Bytes()+r.Bytes > p.env.Config().MaxBatchBytes
-	return r.Payload.paired ||
-		!full && !first.needsOwnProposal() && !r.Payload.needsOwnProposal() &&
-			first.term == r.Payload.term
+	return !full && !first.needsOwnProposal() && !r.Payload.needsOwnProposal() &&
+		first.term == r.Payload.term
 }
 
 // Send implements window.Sender. A leader appends the batch to its log, and a follower forwards it.

@@ -41,21 +41,6 @@ func (p *Proposals) ProposeInTerm(request *pb.InternalRaftRequest, done func(cor
 	p.window.AddInTerm(p.env.Now(), prop, proto.Size(request), done)
 }
 
-// ProposePairInTerm is ProposeInTerm for two requests that must share an entry. Both must already
-// be signed. done gets the result of the first.
-func (p *Proposals) ProposePairInTerm(
-	first, second *pb.InternalRaftRequest, done func(core.Applied, error),
-) {
-	p.env.RequestTurn()
-	a := newPendingRequest(core.Priority{}, first)
-	a.term = p.env.Term()
-	b := newPendingRequest(core.Priority{}, second)
-	b.term = p.env.Term()
-	b.paired = true
-	p.window.AddInTerm(p.env.Now(), a, proto.Size(first), done)
-	p.window.AddInTerm(p.env.Now(), b, proto.Size(second), func(core.Applied, error) {})
-}
-
 // ProposeFormat is ProposeInTerm for an upgrade of the cluster's format version.
 func (p *Proposals) ProposeFormat(to format.Version, done func(core.Applied, error)) {
 	p.env.RequestTurn()

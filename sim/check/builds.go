@@ -132,3 +132,6 @@ func (c *Checks) checkServingFormat(index uint64) {
 
 // Serving reports whether the cluster has finished its bootstrap.
 func (c *Checks) Serving() bool { return c.serving }
+
+// Format returns the newest format version that any member has applied.
+func (c *Checks) Format() format.Version { return c.format }

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/sim/check/skips"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // A member acts on its own bookkeeping, and reports it in metrics. A wrong figure seldom has a
@@ -38,6 +39,10 @@ func (ps *processState) checkClaims() {
 	defer v.Release()
 	if v.Keys() > largeStore {
 		c.Counts.LargeRuns = 1
+	}
+
+	if v.Format() >= format.SigningKeys && len(v.TokenKey()) > 0 {
+		c.Failf("no backup holds a secret that makes a token", "%s has one in its state", s.Name)
 	}
 
 	status := ps.Member.Status()

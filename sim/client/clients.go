@@ -87,6 +87,7 @@ type Clients struct {
 	// None of the maps is iterated.
 	Passwords    map[string]string
 	firstLogin   map[model.Caller]int64
+	signers      map[model.Caller][]signer
 	tokenLastUse map[string]*int64
 	secrets      fakeSecrets
 	// NewClusterAt is when a new cluster was bootstrapped, which invalidates old tokens; 0: never.
@@ -120,6 +121,7 @@ func New(checks *check.Checks) *Clients {
 	cl := &Clients{Cluster: c, Checks: checks, Admitter: &call.Admitter{Limits: c.Setup.Limits, Recorder: nopRecorder{}},
 		learnerRNG: c.World.Stream("strays"), secrets: fakeSecrets{c.World.Stream("keys for tokens")},
 		conflictAborts: map[string]int{}, Passwords: map[string]string{}, firstLogin: map[model.Caller]int64{},
+		signers:      map[model.Caller][]signer{},
 		tokenLastUse: map[string]*int64{}}
 	cl.transport = newHTTP2Transport(cl)
 	cl.traces = newTraces(cl)

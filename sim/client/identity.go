@@ -105,7 +105,8 @@ func (c credential) recordUse(cl *Clients) {
 func (cl *Clients) tokenMayBeExpired(caller model.Caller, at int64) bool {
 	issuedAt, known := cl.firstLogin[caller]
 	expired := known && (at-issuedAt > int64(cl.Setup.TokenTTL-tokenSlack) || issuedAt <= cl.NewClusterAt)
-	return skips.ExpiredToken.If(&cl.Counts, expired || caller.Revision == 0 && caller.User != "")
+	return skips.ExpiredToken.If(&cl.Counts, expired || caller.Revision == 0 && caller.User != "") ||
+		skips.UnknownKey.If(&cl.Counts, cl.keyMayBeUnknown(caller))
 }
 
 // LogIn logs a client in, in runs with users, so that its next request is authenticated.
@@ -226,13 +227,14 @@ func (s fakeSecrets) Key() string {
 }
 
 // newAdmitter returns the Admitter of one process, which has its own token cache.
-func (cl *Clients) newAdmitter() *call.Admitter {
+func (cl *Clients) newAdmitter(p *cluster.Process) *call.Admitter {
 	if !cl.Setup.Users {
 		return cl.Admitter
 	}
 	g := *cl.Admitter
 	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(cl.World.Now()) }
-	g.Tokens = token.NewSimple(cl.Setup.Node.ClusterID, cl.Setup.TokenTTL, clock)
+	simple := token.NewSimple(cl.Setup.Node.ClusterID, p.SigningKey, cl.Setup.TokenTTL, clock)
+	g.Tokens = recordingTokens{simple, cl, p, p.Replica.Starts}
 	g.Secrets = cl.secrets
 	if cl.Setup.SignedTokens {
 		signed, err := token.NewJWT(token.JWTOptions{Method: "HS256", Private: []byte("a key for simulated tokens"), TTL: cl.Setup.TokenTTL}, clock)

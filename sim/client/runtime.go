@@ -60,8 +60,8 @@ func newCallRuntime(cl *Clients, process *cluster.Process) *callRuntime {
 	rt.InTurn, rt.BeforeTick = rt.runInTurn, rt.recordHealth
 	rt.initBudget()
 	rt.api = rt.StartServer(frontend.ServerConfig{
-		Admitter: *cl.newAdmitter(), Member: rt, Budget: rt.budget.Budget, LargePinned: largePinned,
-		Permits: 1 + s.Cluster.Setup.Rough.MorePermits,
+		Admitter: *cl.newAdmitter(process), Member: rt, Budget: rt.budget.Budget,
+		LargePinned: largePinned, Permits: 1 + s.Cluster.Setup.Rough.MorePermits,
 		NewPool: func() serve.Pool { return new(stackPool) },
 	})
 	// Each watch stream has its own interval and checks.

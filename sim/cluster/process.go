@@ -5,11 +5,13 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/api/token"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Process is a member from one start to its exit or crash.
@@ -23,6 +25,10 @@ type Process struct {
 	Failed bool
 	// Published is the incarnation whose client URLs the member has published, or 0.
 	Published int
+	// JoinedIn is the format version of the member's state at that time.
+	JoinedIn format.Version
+	// SigningKey signs its tokens, in runs that may have any.
+	SigningKey token.Key
 
 	// Handshakes has the last one from each peer.
 	Handshakes map[port.MemberID]port.Formats

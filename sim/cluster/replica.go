@@ -156,7 +156,10 @@ func (p *Process) ports() node.Ports {
 			NewHistory: func() string { return fmt.Sprintf("%016x", s.idRNG.Uint64()) }}
 	}
 	if incarnation := s.Starts; c.Setup.Publishing {
-		ports.Joined = func() { p.Published = incarnation }
+		ports.Joined = func() {
+			p.Published = incarnation
+			p.JoinedIn = p.Member.Status().Format
+		}
 		ports.TokenKey = func() string { return fmt.Sprint(s.crashRNG.Uint64()) }
 	}
 	notify2(c.On.Wiring, p, &ports)

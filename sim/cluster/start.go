@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"iter"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/detcd/detcd/node/api/token"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
@@ -272,6 +275,10 @@ func (a *startAttempt) open(identity boot.Identity) {
 	undoSnapshots := s.Host.Tree().Mount(a.Dir.SnapshotPath(), s.Host.Disk(DiskNames[1]))
 	p, config := &Process{Replica: s, start: &a.Start}, s.Config()
 	config.RunID, config.Name, config.ClientURLs = s.idRNG.Uint64(), s.Name, s.ClientURLs(s.Starts)
+	if c.Setup.Users || c.Setup.Publishing {
+		p.SigningKey = token.NewKey(sha256.Sum256(binary.BigEndian.AppendUint64(nil, config.RunID)))
+		config.SigningKey = p.SigningKey.Public()
+	}
 	config.StrictReconfig = c.Setup.Limits.StrictReconfig
 	ports, crashAt := p.ports(), -1
 	if n, crash := s.startRNG.Intn(12), s.startRNG.Permille(150); crash && a.mayCrash {

@@ -54,7 +54,7 @@ func (c *Cluster) startServer(p *cluster.Process) {
 		Admitter: call.Admitter{
 			Limits: c.sim.Setup.Limits, Admit: admit, Secrets: passwords{},
 			Tokens: volatileTokens{world: c.sim.World, started: c.sim.World.Now(),
-				signed: token.NewSimple(c.sim.Setup.Node.ClusterID, tokenTTL, now)},
+				signed: token.NewSimple(c.sim.Setup.Node.ClusterID, p.SigningKey, tokenTTL, now)},
 		},
 		Member: se.Host, Permits: 1,
 	})

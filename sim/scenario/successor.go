@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/rand"
 	"errors"
@@ -18,7 +17,6 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/node"
-	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/sim/actor"
@@ -251,13 +249,12 @@ func (sc *successor) diff(v *statemachine.View) string {
 }
 
 // checkAuth checks that a restore preserves whether authentication is enabled. The first token key
-// can be derived from the backup, so a member must replace it, by disabling and enabling
-// authentication, before it serves.
+// is no secret, so the format upgrade must retire it before a member serves.
 func (sc *successor) checkAuth(p *cluster.Process) (again bool) {
 	v := p.Member.AcquireView()
 	defer v.Release()
 	enabled, _ := v.Auth()
-	switch derivable := bytes.HasPrefix(v.TokenKey(), []byte(membership.RestoredKeyPrefix)); {
+	switch derivable := v.HasRestoredTokenKey(); {
 	case p.Replica.MayBeDamaged:
 	case enabled != sc.authEnabled:
 		sc.Failf("a restored cluster is never open", "authentication at %s is on: %v",

@@ -74,6 +74,10 @@ const Admission = FileNames
 // deltas. It is the same version as BackupLinks.
 const StoredValues = BackupLinks
 
+// SigningKeys replaces the shared secret that signs tokens by the members' public keys. It is the
+// same version as Census.
+const SigningKeys = Census
+
 const (
 	// Oldest is the oldest version that this build reads, and that of a cluster's first entries.
 	Oldest = Batches

@@ -47,7 +47,7 @@ func NewPasswords(cost int) *Passwords {
 // Key implements call.Secrets.
 func (p *Passwords) Key() string { return NewKey() }
 
-// NewKey returns a random key for signing tokens.
+// NewKey returns a random key for signing tokens before data format 15, or for hashing.
 func NewKey() string { return rand.Text() + rand.Text() }
 
 // Hash implements call.Secrets. It replaces a current hash whose cost is too low.

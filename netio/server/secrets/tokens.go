@@ -2,6 +2,7 @@ package secrets
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -27,9 +28,19 @@ const tokensAdvice = "use --auth-token=simple, or " +
 	"with 256, 384 or 512, and EdDSA; with pub-key=FILE in place of priv-key the member verifies " +
 	"tokens but issues none)"
 
+// NewSigningKey returns a random key pair for one process's tokens.
+func NewSigningKey() token.Key {
+	var seed [32]byte
+	rand.Read(seed[:])
+	return token.NewKey(seed)
+}
+
 // NewTokens parses --auth-token: "simple", or "jwt," followed by key=value pairs: pub-key and
 // priv-key (paths), sign-method, ttl. It reads the key files. Errors include the syntax.
-func NewTokens(text string, ttl time.Duration, cluster uint64) (_ call.Tokens, err error) {
+// key signs simple tokens.
+func NewTokens(
+	text string, ttl time.Duration, cluster uint64, key token.Key,
+) (_ call.Tokens, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("%w; %s", err, tokensAdvice)
@@ -38,7 +49,7 @@ func NewTokens(text string, ttl time.Duration, cluster uint64) (_ call.Tokens, e
 	kind, rest, _ := strings.Cut(text, ",")
 	switch kind {
 	case "", "simple":
-		return token.NewSimple(cluster, cmp.Or(ttl, simpleTTL), time.Now), nil
+		return token.NewSimple(cluster, key, cmp.Or(ttl, simpleTTL), time.Now), nil
 	case "jwt":
 	default:
 		return nil, ErrAuthOptions

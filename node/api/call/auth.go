@@ -34,7 +34,8 @@ var AuthEnable = Unary[*pb.AuthEnableRequest, *pb.AuthEnableResponse]{
 	Method: pb.Auth_AuthEnable_FullMethodName,
 	scope:  adminScope[*pb.AuthEnableRequest],
 	Begin: func(l Limits, r *pb.AuthEnableRequest) (Step, error) {
-		// etcd uses this field for a simple token. Here it carries the token signing key.
+		// etcd uses this field for a simple token. Here it carries the token signing key, which
+		// the state machine ignores from format.SigningKeys on.
 		key := &pb.InternalAuthenticateRequest{}
 		s, err := propose(l, &pb.InternalRaftRequest{AuthEnable: r, Authenticate: key})
 		s.Prepare = func(secrets Secrets) error {

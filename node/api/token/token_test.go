@@ -85,7 +85,7 @@ func reads(t testing.TB, tokens call.Tokens, v *statemachine.View, text, user st
 
 func TestSimple_LastsForATimeAfterItsLastUse(t *testing.T) {
 	w := newWorld()
-	s := token.NewSimple(7, time.Minute, w.now)
+	s := token.NewSimple(7, token.NewKey([32]byte{}), time.Minute, w.now)
 	text := issue(t, s, w.view(), "alice")
 	for range 3 {
 		w.time = w.time.Add(50 * time.Second)
@@ -97,15 +97,15 @@ func TestSimple_LastsForATimeAfterItsLastUse(t *testing.T) {
 
 func TestSimple_IsReadByOtherMembersOfTheClusterOnly(t *testing.T) {
 	w := newWorld()
-	text := issue(t, token.NewSimple(7, time.Minute, w.now), w.view(), "alice")
-	reads(t, token.NewSimple(7, time.Minute, w.now), w.view(), text, "alice", nil)
-	reads(t, token.NewSimple(8, time.Minute, w.now), w.view(), text, "", rpctypes.ErrGRPCInvalidAuthToken)
+	text := issue(t, token.NewSimple(7, token.NewKey([32]byte{}), time.Minute, w.now), w.view(), "alice")
+	reads(t, token.NewSimple(7, token.NewKey([32]byte{}), time.Minute, w.now), w.view(), text, "alice", nil)
+	reads(t, token.NewSimple(8, token.NewKey([32]byte{}), time.Minute, w.now), w.view(), text, "", rpctypes.ErrGRPCInvalidAuthToken)
 }
 
 func TestTokens_AMemberThatIsBehindSaysSo(t *testing.T) {
 	ahead, behind := newWorld(), newWorld()
 	ahead.apply(&pb.InternalRaftRequest{AuthUserAdd: &pb.AuthUserAddRequest{Name: "bob", HashedPassword: "h"}})
-	s := token.NewSimple(7, time.Minute, ahead.now)
+	s := token.NewSimple(7, token.NewKey([32]byte{}), time.Minute, ahead.now)
 	reads(t, s, behind.view(), issue(t, s, ahead.view(), "bob"), "", call.ErrBehind)
 	j := newJWT(t, token.JWTOptions{Method: "HS256", Private: []byte("key"), TTL: time.Minute}, ahead.now)
 	reads(t, j, behind.view(), issue(t, j, ahead.view(), "bob"), "", call.ErrBehind)
@@ -114,7 +114,7 @@ func TestTokens_AMemberThatIsBehindSaysSo(t *testing.T) {
 // Tokens end with what they were signed with: whoever switches authentication off and on again has all users log in.
 func TestSimple_EndsWhenAuthenticationIsSwitchedOff(t *testing.T) {
 	w := newWorld()
-	s := token.NewSimple(7, time.Minute, w.now)
+	s := token.NewSimple(7, token.NewKey([32]byte{}), time.Minute, w.now)
 	text := issue(t, s, w.view(), "alice")
 	reads(t, s, w.view(), text, "alice", nil)
 	w.apply(&pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}})
@@ -286,7 +286,7 @@ func TestNewJWT_SaysWhatIsWrong(t *testing.T) {
 // FuzzRead shows tokens that nobody has made: no text but one that was issued proves who somebody is.
 func FuzzRead(f *testing.F) {
 	w := newWorld()
-	kinds := []call.Tokens{token.NewSimple(7, time.Minute, w.now), newJWT(f, token.JWTOptions{Method: "HS256", Private: []byte("key"), TTL: time.Minute}, w.now)}
+	kinds := []call.Tokens{token.NewSimple(7, token.NewKey([32]byte{}), time.Minute, w.now), newJWT(f, token.JWTOptions{Method: "HS256", Private: []byte("key"), TTL: time.Minute}, w.now)}
 	v := w.view()
 	var valid []string
 	for _, k := range kinds {

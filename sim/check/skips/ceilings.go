@@ -35,6 +35,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	LateAttach:         {160, 60},
 	StuckAlarm:         {20, 20},
 	ExpiredToken:       {70, 20},
+	UnknownKey:         {130, 60},
 	ErraticMember:      {110, 80},
 	SlowConnection:     {20, 20},
 	HungCompaction:     {20, 20},

@@ -73,6 +73,8 @@ var (
 		"the leader clears the NOSPACE alarm of a member that has long taken no entry")
 	ExpiredToken = exemption("expired token",
 		"a token that may have expired may be refused")
+	UnknownKey = exemption("unknown signing key",
+		"a token is refused after the upgrade to format 15, or its issuer's removal or eighth restart")
 )
 
 // A liveness check is skipped or relaxed.

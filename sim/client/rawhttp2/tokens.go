@@ -11,13 +11,16 @@ import (
 	"github.com/detcd/detcd/node/api/token"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/world/prng"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // tokens issues the valid and invalid tokens of a conversation.
 type tokens struct {
 	// The server trusts issuer, and not foreign, which has another key or cluster.
 	issuer, foreign call.Tokens
-	age             time.Duration // of the token that is being issued
+	// forger has the cluster's whole state, as from a backup, and a key of its own. It may be nil.
+	forger call.Tokens
+	age    time.Duration // of the token that is being issued
 }
 
 // draw picks a kind of token, and returns the server's provider. With a key pair it may have only
@@ -25,8 +28,9 @@ type tokens struct {
 func (t *tokens) draw(rng *prng.Source) call.Tokens {
 	now := func() time.Time { return time.Unix(1_800_000_000, 0).Add(-t.age) }
 	if rng.Permille(500) {
-		t.issuer = token.NewSimple(1, time.Minute, now)
-		t.foreign = token.NewSimple(2, time.Minute, now)
+		t.issuer = token.NewSimple(1, token.NewKey([32]byte{1}), time.Minute, now)
+		t.foreign = token.NewSimple(2, token.NewKey([32]byte{1}), time.Minute, now)
+		t.forger = token.NewSimple(1, token.NewKey([32]byte{2}), time.Minute, now)
 		return t.issuer
 	}
 	provider := func(public, private []byte) call.Tokens {
@@ -75,6 +79,9 @@ func (s *server) token(kind string) string {
 	}
 	v := s.AcquireView()
 	defer v.Release()
+	if issuer == t.foreign && t.forger != nil && v.Format() >= format.SigningKeys {
+		issuer = t.forger
+	}
 	text := must(issuer.Issue(v, user))
 	t.age = 0
 	return scheme + text

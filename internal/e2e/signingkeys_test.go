@@ -1,0 +1,90 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+)
+
+// Backups of the older format hold the secret that signed its tokens, so the upgrade retires those
+// tokens. clientv3 logs in again, and its program sees no error.
+func TestUpgrade_RetiresTheSharedTokenKey(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	c := newCluster(t, 3)
+	for _, m := range c.members {
+		m.runBuild(processtest.OldFormat.Binary(t, "detcd"))
+		m.start()
+	}
+	c.awaitServing()
+	enableAuth(t, newClient(t, c.members...), "word")
+	const root = "root:root-word"
+	for _, m := range c.members {
+		m.login, m.connection = login{"root", "root-word"}, nil
+	}
+	asUser(t, etcdctlBinary, root, c.members, "success", "downgrade", "enable", "3.6")
+	for _, m := range c.members {
+		m.change(serverBinary)
+	}
+	old := tokenOf(t, c.members[0], "alice", "word")
+	for _, m := range c.members {
+		wantToken(t, m, old, "app/1", "ok")
+	}
+
+	client := newClient(t, c.members...)
+	first := must[*clientv3.PutResponse](t)(client.Put(t.Context(), "app/first", ""))
+	watch := client.Watch(t.Context(), "app/", clientv3.WithPrefix(),
+		clientv3.WithRev(first.Header.Revision+1))
+	var written atomic.Int64
+	var writers sync.WaitGroup
+	running, stop := context.WithCancel(t.Context())
+	defer stop()
+	for i := range 4 {
+		writers.Go(func() {
+			for running.Err() == nil {
+				if _, err := client.Put(t.Context(), fmt.Sprint("app/", i), ""); err != nil {
+					t.Errorf("a put fails: %v", err)
+					return
+				}
+				written.Add(1)
+			}
+		})
+	}
+	asUser(t, etcdctlBinary, root, c.members, "success", "downgrade", "cancel")
+	awaitRaised(t, c)
+	raisedAt := written.Load()
+	eventually(t, "the writes go on", func() error {
+		if n := written.Load() - raisedAt; n < 50 && !t.Failed() {
+			return fmt.Errorf("%d so far", n)
+		}
+		return nil
+	})
+	stop()
+	writers.Wait()
+	for seen := int64(0); seen < written.Load(); {
+		response, open := <-watch
+		if !open || response.Err() != nil {
+			t.Fatalf("the watch ends after %d events: %v", seen, response.Err())
+		}
+		seen += int64(len(response.Events))
+	}
+	for _, m := range c.members {
+		wantToken(t, m, old, "app/1", saysVoid)
+	}
+
+	// The private key ends with its process, and the token does not.
+	issuer := c.members[0]
+	token := tokenOf(t, issuer, "alice", "word")
+	issuer.change(serverBinary)
+	for _, m := range c.members {
+		wantToken(t, m, token, "app/1", "ok")
+	}
+}

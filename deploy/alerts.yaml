@@ -233,12 +233,13 @@ groups:
           summary: Continuous backup of {{ $labels.job }} is failing ({{ $labels.cause }}).
           description: Writes are not affected. `detcdctl top --cluster` and the leader's server log show the error. docs/backup-restore.md lists the causes.
 
+      # A restart may begin a series too, but that continues its predecessor.
       - alert: DetcdBackupSeriesChanged
-        expr: count by (job) (group by (job, series) (last_over_time(detcd_backup_series_info{job="detcd"}[1h]))) > 1
+        expr: count by (job) (group by (job, lineage) (last_over_time(detcd_backup_lineage_info{job="detcd"}[1h]))) > 1
         labels: {severity: warning}
         annotations:
           summary: The backups of {{ $labels.job }} have moved to a new series.
-          description: That is expected after a restore or recovery. Otherwise a clone has written to the bucket, or the cluster has restarted empty. `detcdutl backup list` shows how the series are related.
+          description: That is expected after a restore or recovery. Otherwise the cluster has restarted empty, or on disks that were rolled back. `detcdutl backup list` shows how the series are related.
 
       # The delay allows for the rolling restart that enables backups.
       - alert: DetcdBackupsUnconfigured

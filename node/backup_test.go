@@ -155,8 +155,13 @@ func TestUploader_AnIdleClusterUploadsNothing(t *testing.T) {
 	if after, _ := l.member.machine.Applied(); after != before {
 		t.Errorf("the log has grown from %d to %d", before, after)
 	}
+	uploads := 0
+	c.bucket.Changed = func(string, int64, bool) { uploads++ }
 	c.elect(l.id%3 + 1)
-	c.run(time.Minute)
+	c.run(5 * time.Minute)
+	if uploads != 1 {
+		t.Errorf("a new leader has uploaded %d objects, want the one that reopens the series", uploads)
+	}
 }
 
 func TestUploader_NoticesThatTheBucketWasEmptied(t *testing.T) {

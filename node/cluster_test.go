@@ -46,6 +46,7 @@ type cluster struct {
 type testMember struct {
 	recipients     uint64 // see Config
 	endsEncryption bool
+	moves          uint64 // counts reboots and copies of its disk
 
 	core.NopObserver
 	c    *cluster
@@ -186,8 +187,9 @@ func (s *testMember) tryOpen() error {
 	}
 	if b := s.c.bucket; b != nil {
 		ports.Backup = &backup.Config{Bucket: b, ListLane: b.Lane(s.host, "listings"),
-			Recipients: s.recipients, EndEncryption: s.endsEncryption,
-			LogLane: b.Lane(s.host, "log"), FullBackupLane: b.Lane(s.host, "bases"),
+			Place: uint64(s.id) + s.moves<<32, Recipients: s.recipients,
+			EndEncryption: s.endsEncryption,
+			LogLane:       b.Lane(s.host, "log"), FullBackupLane: b.Lane(s.host, "bases"),
 			NewHistory: func() string { return fmt.Sprint("at", int64(s.c.now())) }}
 	}
 	m, err := Open(config, ports)

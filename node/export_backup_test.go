@@ -55,7 +55,7 @@ func (s *testMember) Upgrade() {
 }
 
 // Clone starts a copy of a single member in another world, with a copy of the bucket. Its uploads
-// reach the original's bucket too.
+// reach the original's bucket too. It has the original's place, as a copy of a machine's memory has.
 func (s *testMember) Clone() *testMember {
 	other, clone := newBackupClusterAt(s.c.t, 1, s.known)
 	clone.kill()

@@ -176,6 +176,8 @@ func (m *Member) receive(from port.MemberID, payload []byte) error {
 		return m.hashCheck.Receive(from, payload)
 	case wire.KindValue:
 		return m.valueRepair.Receive(from, payload)
+	case wire.KindSeries:
+		return m.uploader.ReceiveSeries(from, payload)
 	}
 	return fmt.Errorf("unknown message type %d", kind)
 }

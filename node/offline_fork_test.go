@@ -125,32 +125,6 @@ func (b *firstListFails) List(prefix, after string, visit func(string, int64) bo
 	return b.Bucket.List(prefix, after, visit)
 }
 
-func TestUploaded_AnOldCopyLeavesNoLastingFork(t *testing.T) {
-	c, l := node.NewBackupCluster(t, 1)
-	c.Run(time.Minute)
-	old := l.Disk().Clone()
-	l.Overwrites(10)
-	c.Run(2 * time.Minute)
-	l.Kill()
-	current, series := l.Disk(), lastHistory(t, c).Catalog.History
-
-	l.SetDisk(old)
-	l.Open()
-	l.UseBucket(&firstListFails{Bucket: c.Bucket()})
-	c.Leader().Apply(emptyPut("clone"))
-	c.Run(time.Minute)
-	if l.View().BackupProgress().History == series {
-		t.Fatal("the copy has not left the series")
-	}
-	l.Kill()
-
-	l.SetDisk(current)
-	l.Open()
-	c.Leader().Overwrites(1)
-	c.Run(10 * time.Minute)
-	wantDrill(t, newDrill(c, 60), "")
-}
-
 func TestUploaded_UsesTheIntactCopyOfARetriedUpload(t *testing.T) {
 	for _, version := range []format.Version{format.FileNames, format.Newest} {
 		c, l := node.NewBackupClusterAt(t, 1, version)

@@ -102,37 +102,6 @@ func TestUploaded_TheRemainsOfAFailedSegmentAreNoLastingFork(t *testing.T) {
 	wantDrill(t, newDrill(c, 60), "")
 }
 
-// The clone's segment ends after the last upload, and before the leader's term.
-func TestUploaded_AnIdleClusterNoticesAClone(t *testing.T) {
-	for name, writes := range map[string]int{"it stays idle": 0, "it writes later": 1} {
-		t.Run(name, func(t *testing.T) {
-			c, l := node.NewBackupCluster(t, 1)
-			c.Run(time.Minute)
-			clone := l.Clone()
-			for range 3 {
-				l.Kill()
-				l.Open()
-				c.Leader()
-				c.Run(5 * time.Second)
-			}
-			clone.Cluster().Run(2 * time.Minute)
-			clone.Apply(emptyPut("clone"))
-			clone.Ships()
-			c.Run(5 * time.Minute)
-			l.Overwrites(writes)
-			c.Run(5 * time.Minute)
-			got, point, err := listedFrom(t, c, math.MaxUint64).StateAt(offline.RecoveryTarget{},
-				store.External{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if keysHash(got.Publish()) != keysHash(l.View()) {
-				t.Errorf("the clone's data is restored, as %v", point)
-			}
-		})
-	}
-}
-
 // The copy's objects have the first entries of the series, and the latest dates.
 func TestUploaded_ACopyFromBeforeTheRetentionWindowDoesNoHarm(t *testing.T) {
 	const keep = 10 * time.Minute

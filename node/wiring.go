@@ -88,7 +88,7 @@ func (m *Member) splitPorts() {
 		},
 		lease:  lease.Ports{Network: p.Network},
 		quota:  quota.Ports{SnapshotDisk: p.SnapshotDisk, Space: p.Space},
-		backup: backup.Ports{Backup: p.Backup, WallClock: p.WallClock},
+		backup: backup.Ports{Backup: p.Backup, WallClock: p.WallClock, Network: p.Network},
 		shadow: shadow.Ports{Follow: p.Follow, WallClock: p.WallClock, TokenKey: p.TokenKey},
 	}
 }

@@ -107,8 +107,10 @@ var restChecks = []Part{
 // bucketChecks restore what the cluster has uploaded.
 var bucketChecks = []Part{recoveryPart("shipped", CheckPart, scenario.RestoreFromBucket)}
 
-// bucketDamage ends a backup run, as the bucket then no longer has all that was uploaded.
-var bucketDamage = []Part{weightedPart(1, "damaged bucket", FaultPart, scenario.DamagesBucket)}
+// bucketDamage ends a backup run, as the bucket then no longer has all that was uploaded. The run
+// may be a clone's by then.
+var bucketDamage = []Part{weightedPart(1, "clone", FaultPart, scenario.Clones),
+	weightedPart(1, "damaged bucket", FaultPart, scenario.DamagesBucket)}
 
 // rehearsals end the focused runs of some kinds. They work on a copy of a member's files.
 var rehearsals = []Part{{Name: string(skips.Rehearsal), Kind: CheckPart, Later: true,

@@ -78,7 +78,12 @@ func (r *run) checkBucket() error {
 	if err := r.server.RunUtl(ctx, "backup", "verify", r.bucket.url()); err != nil {
 		return fmt.Errorf("verify the bucket: %w", err)
 	}
-	if err := r.compareRestored(ctx, revision, "restore", "--from", r.bucket.url()); err != nil {
+	args := []string{"restore", "--from", r.bucket.url()}
+	// A crash of all members may have left another series. Older builds do not name theirs.
+	if series, err := r.undamagedMember().BackupSeries(); err == nil {
+		args = append(args, "--series", series)
+	}
+	if err := r.compareRestored(ctx, revision, args...); err != nil {
 		return err
 	}
 	return os.RemoveAll(r.path("restored"))

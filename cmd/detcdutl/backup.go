@@ -47,7 +47,7 @@ func (s *bucketSource) addListFlags(f *pflag.FlagSet) {
 func (s *bucketSource) addReadFlags(f *pflag.FlagSet) {
 	s.addListFlags(f)
 	f.StringVar(&s.branch, "branch", "",
-		"the `id` of one branch, if a cloned cluster has also written to the series")
+		"the `id` of one branch, if two clusters have written to the series")
 	f.StringArrayVar(&s.options.IdentityFiles, "identity", nil,
 		"a `file` with the private age or SSH key for encrypted backups (-: stdin); repeatable")
 }
@@ -120,8 +120,9 @@ func (s *bucketSource) catalogs(b retryingBucket, fromIndex uint64) ([]*archive.
 		b, s.series, formatChoices(catalogs))
 }
 
+// allCatalogs omits a series that its successor replaces, as that one's catalog includes it.
 func allCatalogs(b port.Bucket, fromIndex uint64) ([]*archive.Catalog, error) {
-	names, err := archive.ListSeries(b)
+	names, err := archive.ListCandidates(b)
 	if err != nil {
 		return nil, err
 	}

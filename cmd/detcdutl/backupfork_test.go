@@ -24,7 +24,12 @@ func TestVerify_TheAdviceAtAForkWorks(t *testing.T) {
 	write(dir, bucket, "shared")
 	cloneDir, cloneBucket := copyOfBucket(t, dir), copyOfBucket(t, bucket)
 	write(dir, bucket, "original")
-	write(cloneDir, cloneBucket, "clone")
+	// Only a rollback in place continues the series.
+	for _, file := range filesOf(t, dir, "member/*") {
+		succeed(t, os.RemoveAll(file))
+	}
+	succeed(t, os.CopyFS(filepath.Join(dir, "member"), os.DirFS(filepath.Join(cloneDir, "member"))))
+	write(dir, cloneBucket, "clone")
 	for _, file := range filesOf(t, cloneBucket, "*/log/*") {
 		name, err := filepath.Rel(cloneBucket, file)
 		succeed(t, err, os.Rename(file, filepath.Join(bucket, name)))

@@ -24,11 +24,13 @@ func backupListCommand(p *printer) *cobra.Command {
 		Long: `Show what can be restored from a bucket, and the gaps.
 
 URL is the members' --backup-to. A cluster starts a new backup series when it is bootstrapped,
-restored, recovered or force-started, or finds a clone's uploads. The most recent series is listed
-last. Any point within a span can be restored, and none within a gap. A base is a full backup.
+restored, recovered or force-started. After a reboot or a move of all members, and in a clone, the
+new series continues the old one, and includes its objects. The old one is not listed separately if
+a clean stop closed it, and it has no other successor. The most recent series is listed last. Any
+point within a span can be restored, and none within a gap. A base is a full backup.
 
 Only object names are read, so this needs no key and detects no corruption or fork. A series' origin
-is inferred from its oldest object, and may be wrong once its beginning has been pruned.
+may be inferred from its oldest object, and be wrong once its beginning has been pruned.
 Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -10,13 +10,15 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// No object records why a series began. This file infers what it can from the entries, revisions
-// and times in the object names, which need no key.
+// A marker names a series' predecessor only after a restart. Otherwise this file infers what it can
+// from the entries, revisions and times in the object names, which need no key.
 
 // originKind is how a backup series relates to the earlier ones.
 type originKind string
 
 const (
+	// originRestarted continues another series, as its marker says.
+	originRestarted originKind = "restarted"
 	// originSameLog continues another series' entries and revisions.
 	originSameLog originKind = "same-log"
 	// originRestored continues another series' revisions in a new Raft log.
@@ -43,9 +45,16 @@ type seriesOrigin struct {
 
 func (o *seriesOrigin) String() string {
 	switch o.Kind {
+	case originRestarted:
+		if o.Diverged {
+			return fmt.Sprintf("continues series %s, which has later entries of its own: this "+
+				"cluster was started from a copy of that one's data", o.Series)
+		}
+		return fmt.Sprintf("continues series %s: the cluster restarted after a reboot or a move, "+
+			"or is a clone", o.Series)
 	case originSameLog:
-		text := fmt.Sprintf("continues series %s from about %v. The cluster found a clone's "+
-			"uploads, is itself a clone, or was force-started or recovered: the objects do not "+
+		text := fmt.Sprintf("continues series %s from about %v. The cluster found another "+
+			"writer's uploads, or was force-started or recovered: the objects do not "+
 			"record which", o.Series, o.From)
 		if o.Diverged {
 			text += ". Both series have later entries of their own"
@@ -60,9 +69,10 @@ func (o *seriesOrigin) String() string {
 	return "continues no earlier series: the cluster started empty, or from data that is not here"
 }
 
-// uploadsOf returns the full backups and log segments of a series, in the order of their entries.
+// uploadsOf returns a series' own full backups and log segments, in the order of their entries.
 func uploadsOf(c *archive.Catalog) []archive.Object {
-	objects := slices.Concat(c.FullBackups, c.Logs)
+	objects := slices.DeleteFunc(slices.Concat(c.FullBackups, c.Logs),
+		func(o archive.Object) bool { return o.History != c.History })
 	slices.SortStableFunc(objects, func(a, b archive.Object) int {
 		return cmp.Compare(a.Index, b.Index)
 	})
@@ -83,7 +93,11 @@ func newLineage(all []*archive.Catalog) *lineage {
 		l.uploads[c.History] = uploadsOf(c)
 	}
 	for _, c := range all {
-		if own := l.uploads[c.History]; len(own) > 0 {
+		if predecessor := c.Origin.Follows; predecessor != "" {
+			later := func(o archive.Object) bool { return o.Index > c.Origin.Index }
+			l.origins[c.History] = &seriesOrigin{Kind: originRestarted, Series: predecessor,
+				Diverged: slices.ContainsFunc(l.uploads[predecessor], later)}
+		} else if own := l.uploads[c.History]; len(own) > 0 {
 			l.origins[c.History] = l.originOf(own[0])
 		}
 	}
@@ -172,7 +186,7 @@ func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, e
 			c, err = archive.ListFrom(b, name, math.MaxUint64)
 		}
 		if err == nil {
-			c.FullBackups, err = archive.ListObjects(b, name, archive.FullBackup, 0,
+			c.FullBackups, err = archive.Alone(name).List(b, archive.FullBackup, 0,
 				func(archive.Object) bool { return true })
 		}
 		if err != nil {
@@ -219,7 +233,7 @@ func (l *lineage) warnings(series, expected string) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("series %s has a successor. Series %s, which "+
 			"ends at %v%s, %v.", series, c.History, newestPoint(c), writtenBy(c.Head().Writer),
 			origin))
-		if origin.Diverged && origin.Series == series {
+		if origin.Kind == originSameLog && origin.Diverged && origin.Series == series {
 			warnings = append(warnings, fmt.Sprintf("series %s may have had two writers: what "+
 				"follows %v may be a clone's.", series, origin.From))
 		}

@@ -323,9 +323,9 @@ tests:
   - name: a new backup series alerts for an hour, and a restart does not
     interval: 1m
     input_series:
-      - {series: 'detcd_backup_series_info{job="detcd", instance="a", series="x"}', values: 1x9 stale _x4 1x14 stale}
-      - {series: 'detcd_backup_series_info{job="detcd", instance="b", series="x"}', values: 1x29 stale}
-      - {series: 'detcd_backup_series_info{job="detcd", instance="a", series="y"}', values: _x31 1x80}
+      - {series: 'detcd_backup_lineage_info{job="detcd", instance="a", lineage="x"}', values: 1x9 stale _x4 1x14 stale}
+      - {series: 'detcd_backup_lineage_info{job="detcd", instance="b", lineage="x"}', values: 1x29 stale}
+      - {series: 'detcd_backup_lineage_info{job="detcd", instance="a", lineage="y"}', values: _x31 1x80}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: []}
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 33m, exp_samples: [{labels: '{alertname="DetcdBackupSeriesChanged"}', value: 1}]}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -112,4 +113,127 @@ func TestBucket_ALongOutageLeavesNoGap(t *testing.T) {
 	m.start()
 	c.awaitServing()
 	equalMembers(t, c, map[string]string{"wanted": "1"})
+}
+
+// seriesOf waits for a series other than the given one, and returns it.
+func seriesOf(t *testing.T, m *member, not string) (series string) {
+	t.Helper()
+	eventually(t, m.name+" logs its series", func() error {
+		all := regexp.MustCompile(`"series":\s?"(\w+)"`).FindAllStringSubmatch(m.logText(), -1)
+		if len(all) == 0 || all[len(all)-1][1] == not {
+			return fmt.Errorf("it has logged %v", all)
+		}
+		series = all[len(all)-1][1]
+		return nil
+	})
+	return series
+}
+
+// awaitAllUploaded is awaitUploaded for a member that may not know its backlog yet.
+func awaitAllUploaded(t *testing.T, m *member) {
+	t.Helper()
+	awaitUploads(t, m.name+" has no backlog", func() bool {
+		text, _ := fetch("http://" + m.client + "/metrics")
+		return strings.Contains(text, "\ndetcd_backup_series_info") &&
+			strings.Contains(text, "\n"+unshippedAge+" 0\n")
+	})
+}
+
+// A test copy deletes a key. Then the original is lost, and restored.
+func TestBucket_ACloneLeavesTheOriginalsSeriesAlone(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	for _, how := range []string{"quiet", "slow"} {
+		t.Run(how, func(t *testing.T) {
+			s3 := buckettest.StartFake(t)
+			far := buckettest.NewProxy(t, s3)
+			b := bucketUser{s3.URL, s3.Env}
+			c, clones := newCluster(t, 1), newCluster(t, 1, "--backup-to", s3.URL)
+			m, clone := c.members[0], clones.members[0]
+			b.startWithBackups(c)
+			want := map[string]string{"first": "1"}
+			put(t, newClient(t, m), "first", "1")
+			series := seriesOf(t, m, "")
+			awaitAllUploaded(t, m)
+
+			// A crash and a restart in place keep the series.
+			m.kill()
+			noError(t, os.CopyFS(clone.dir, os.DirFS(m.dir)))
+			m.start()
+			c.awaitServing()
+			if how == "slow" { // the original has written since, and the clone cannot list
+				want["later"] = "1"
+				put(t, newClient(t, m), "later", "1")
+			}
+			awaitAllUploaded(t, m)
+			far.SetFaults(func(_ int, r *http.Request) buckettest.Fault {
+				if r.Method != http.MethodGet && strings.Contains(r.URL.Path, series+"/") {
+					t.Errorf("the clone sends %s %s", r.Method, r.URL.Path)
+				}
+				if how == "slow" && r.URL.Query().Has("list-type") {
+					return buckettest.Hang
+				}
+				return buckettest.None
+			})
+			clone.command = bucketUser{s3.URL, far.Env}.command
+			clone.flags = append(clone.flags, "--name", m.name, "--initial-cluster",
+				initialCluster(c.members), "--initial-advertise-peer-urls", m.peerURL())
+			clone.start()
+			clones.awaitServing()
+			_, err := newClient(t, clone).Delete(t.Context(), "first")
+			noError(t, err)
+			awaitAllUploaded(t, clone)
+			clone.kill()
+			c.loseAll()
+
+			out, err := b.command(ownUtl(t), b.restoring(c, m)...).CombinedOutput()
+			for _, part := range []string{"--series " + series, "last written by",
+				"--series " + seriesOf(t, clone, series)} {
+				if err == nil || !strings.Contains(string(out), part) {
+					t.Fatalf("a restore does not offer %q: error %v\n%s", part, err, out)
+				}
+			}
+			b.restore(c, "--series", series)
+			m.start()
+			c.awaitServing()
+			equalMembers(t, c, want)
+		})
+	}
+}
+
+// A member moves to another volume after a clean stop. A restore needs no choice, and reaches the
+// points before the move too.
+func TestBucket_ARestoreFollowsACleanRestart(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	b := bucketUser{url: "file://" + t.TempDir()}
+	c := newCluster(t, 1)
+	m := c.members[0]
+	b.startWithBackups(c)
+	first := seriesOf(t, m, "")
+	point := put(t, newClient(t, m), "before", "1")
+	m.stopCleanly()
+	noError(t, os.Rename(m.dir, m.dir+".old"))
+	noError(t, os.CopyFS(m.dir, os.DirFS(m.dir+".old")))
+	m.start()
+	c.awaitServing()
+	seriesOf(t, m, first)
+	put(t, newClient(t, m), "after", "1")
+	awaitAllUploaded(t, m)
+	if metric(t, m, `detcd_backup_lineage_info{lineage="`+first+`"}`) != 1 {
+		t.Error("the lineage has changed, which fires an alert")
+	}
+	m.flags = append(m.flags, "--backup-to=off") // the restored clusters add no series
+	for flags, want := range map[string]map[string]string{
+		"":                                  {"before": "1", "after": "1"},
+		fmt.Sprint("--to-revision=", point): {"before": "1"},
+	} {
+		c.loseAll()
+		b.restore(c, strings.Fields(flags)...)
+		m.start()
+		c.awaitServing()
+		equalMembers(t, c, want)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -13,7 +14,9 @@ import (
 
 	"github.com/detcd/detcd/netio/bucket"
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/backup"
+	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // CheckBackups validates c's backup settings as Start does. It does not use the network, and its
@@ -120,6 +123,7 @@ func (s *instance) backupPorts() *backup.Config {
 		LogLane:        s.driver.OptionalLane(),
 		FullBackupLane: s.driver.OptionalLane(),
 		ListLane:       s.driver.OptionalLane(),
+		Place:          disk.Place(filepath.Join(s.startup.Dir.Path(), datadir.MemberName)),
 		Host:           host,
 		Recipients:     s.bucket.Recipients(),
 		EndEncryption:  s.config.BackupRecipientsOff,

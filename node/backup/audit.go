@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxUnexpected ends a listing after so many segments beyond the leader's own, so that a
-	// cluster on old disks needs one page to learn that it is a clone.
+	// cluster on old disks needs one page to learn that they are old.
 	maxUnexpected = 100
 )
 
@@ -42,8 +42,16 @@ type audit struct {
 
 // list runs on the lane.
 func (a *audit) list(b port.Bucket) (err error) {
+	lineage := archive.Alone(a.history)
+	inherited := func(o stateUpload) bool { return o.Index > 0 && o.History != a.history }
+	if inherited(a.fullBackup) || a.survey && inherited(a.etcd) {
+		lineage, err = archive.ReadLineage(b, a.history)
+		if err != nil {
+			return err
+		}
+	}
 	unexpected := 0
-	a.found.Logs, err = archive.ListObjects(b, a.history, archive.Log, a.from.Index,
+	a.found.Logs, err = lineage.List(b, archive.Log, a.from.Index,
 		func(o archive.Object) bool {
 			if o.Index > a.sent {
 				unexpected++
@@ -52,12 +60,10 @@ func (a *audit) list(b port.Bucket) (err error) {
 		})
 	all := func(archive.Object) bool { return true }
 	if err == nil {
-		a.found.FullBackups, err = archive.ListObjects(b, a.history, archive.FullBackup,
-			a.fullBackup.Index, all)
+		a.found.FullBackups, err = lineage.List(b, archive.FullBackup, a.fullBackup.Index, all)
 	}
 	if err == nil && a.survey {
-		a.found.EtcdSnapshots, err = archive.ListObjects(b, a.history, archive.Etcd, a.etcd.Index,
-			all)
+		a.found.EtcdSnapshots, err = lineage.List(b, archive.Etcd, a.etcd.Index, all)
 	}
 	if err == nil && a.survey && a.fullBackup.Index == 0 {
 		a.unrecorded, err = archive.Summarize(b, a.history)
@@ -99,30 +105,6 @@ func (a *audit) compare() (recent position, err error) {
 	return recent, err
 }
 
-// suspectsClone reports whether a segment that ends before this term looks unlike a predecessor's:
-// it has entries that needed no upload, or is dated long after the cluster had passed them. A wrong
-// guess, as by a wrong clock, costs one full backup.
-func (s *Uploader) suspectsClone(r *run, logs []archive.Object) bool {
-	idle := r.sent.Index >= s.env.Machine().BackupProgress().Written
-	if slices.ContainsFunc(logs, func(o archive.Object) bool {
-		return o.Index < r.start.Index &&
-			(idle && o.Index > r.sent.Index || o.UnixMs-r.start.UnixMs > archive.MaxClockSkewMs)
-	}) {
-		return true
-	}
-	for i := 1; i < len(logs); i++ {
-		prev, next := logs[i-1], logs[i]
-		late := prev.UnixMs - next.UnixMs
-		if prev.Index == next.Index && prev.ID != next.ID {
-			late = max(late, -late)
-		}
-		if next.First <= prev.Index && late > archive.MaxClockSkewMs {
-			return true
-		}
-	}
-	return false
-}
-
 var (
 	markForked  = mark.Rare("a leader finds entries in the bucket that were never in its log")
 	markDiffers = mark.Rare("a leader finds that an uploaded object is missing or has another size")
@@ -158,7 +140,6 @@ func (s *Uploader) startAudit(r *run, now port.Instant) {
 		s.findBridge(r, a.found.Logs)
 		if r.fullBackup == a.fullBackup { // otherwise a newer full backup has replaced the compared objects
 			r.recent = recent
-			r.intruded = r.intruded || s.suspectsClone(r, a.found.Logs)
 			s.handleComparison(r, a, differs)
 		}
 		for _, o := range slices.Concat(a.found.FullBackups, a.found.EtcdSnapshots) {
@@ -199,8 +180,8 @@ func (s *Uploader) scheduleAudit(r *run, survey bool, err error) {
 }
 
 // leaveIfForked ends the uploads to a backup series that has another writer. Either there is a
-// newer leader, and this one can commit no more notes, or a cluster was started from copies of the
-// disks.
+// newer leader, and this one can commit no more notes, or the cluster was rolled back in place, or
+// cloned with its memory.
 func (s *Uploader) leaveIfForked(r *run, found *archive.Catalog) bool {
 	for _, o := range slices.Concat(found.FullBackups, found.Logs) {
 		o.Stored = 0

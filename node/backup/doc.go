@@ -9,9 +9,10 @@
 // # Invariants
 //
 // A note covers only entries that can be restored. A gap in the uploaded log is followed by a full
-// backup. A leader that finds foreign entries in the bucket starts a new history. The bucket never
-// blocks the member: each lane has at most one job, and a full backup is aborted if its view pins
-// too much memory. Only a graceful stop waits for the bucket, for at most [FlushTimeout].
+// backup. A cluster on copied disks never writes to the original's series. A leader that finds
+// foreign entries in the bucket starts a new series. The bucket never blocks the member: each lane
+// has at most one job, and a full backup is aborted if its view pins too much memory. Only a
+// graceful stop waits for the bucket, for at most [FlushTimeout].
 //
 // Package archive defines the objects and their names, package storage retains the WAL, and package
 // offline restores.

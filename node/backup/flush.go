@@ -13,8 +13,8 @@ import (
 // FlushTimeout bounds the final upload of a member that stops.
 const FlushTimeout = 3 * time.Second
 
-// maxFlushJobs allows an upload, a retry, and the full backup after a gap.
-const maxFlushJobs = 3
+// maxFlushJobs allows a new series' marker, an upload, a retry, and the full backup after a gap.
+const maxFlushJobs = 4
 
 // leadership is a member's record of a term that it has led.
 type leadership struct {
@@ -48,7 +48,9 @@ func (s *Uploader) trackLeadership(term uint64) {
 type flush struct {
 	leadership
 	jobs int
-	done func()
+	// complete is set once all writes are uploaded.
+	complete bool
+	done     func()
 }
 
 var (
@@ -56,8 +58,8 @@ var (
 	markFlushFailed  = mark.Rare("a member stops before its last entries are uploaded")
 )
 
-// Flush uploads the pending writes of a member whose WAL is closed, and calls done within
-// FlushTimeout.
+// Flush uploads the pending writes of a member whose WAL is closed, and closes the series. It calls
+// done within FlushTimeout.
 //
 // Only the member that led the term of its last applied entry uploads, even if it has stepped down
 // since. It committed these entries, so no other member has acknowledged more in that term. And a
@@ -71,19 +73,21 @@ func (s *Uploader) Flush(done func()) {
 	machine := s.env.Machine()
 	_, term := machine.Applied()
 	i := slices.IndexFunc(s.leaderships, func(l leadership) bool { return l.term == term })
+	if i < 0 || s.env.Err() != nil || machine.Phase() == logentry.Copying {
+		s.endFlush()
+		return
+	}
+	state := machine.BackupProgress()
+	s.flush.complete = state.History != "" &&
+		(!state.Behind() || s.leaderships[i].uploaded >= state.Written)
 	switch {
-	case i < 0 || s.env.Err() != nil || machine.Phase() == logentry.Copying:
-		s.endFlush()
-	case machine.BackupProgress().History == "":
+	case state.History == "" || !s.mayExtend(state):
 		s.failFlush("backups have not started yet")
-	case !machine.BackupProgress().Behind(),
-		s.leaderships[i].uploaded >= machine.BackupProgress().Written:
-		s.endFlush()
-	case s.ports.Backup.checkEncryption(machine.BackupProgress()) != nil:
+	case s.ports.Backup.checkEncryption(state) != nil:
 		s.failFlush(errNoRecipient.Error())
 	default:
 		s.flush.leadership = s.leaderships[i]
-		markDeposedFlush.HitIf(!s.env.IsLeader())
+		markDeposedFlush.HitIf(!s.env.IsLeader() && !s.flush.complete)
 		s.env.Clock().After(FlushTimeout, func() {
 			if s.flush != nil {
 				s.failFlush("the upload did not finish within " + FlushTimeout.String())
@@ -99,6 +103,10 @@ func (s *Uploader) AfterApply(uint64) {
 	if f == nil {
 		return
 	}
+	if f.complete {
+		s.closeSeries(f)
+		return
+	}
 	state := s.env.Machine().BackupProgress()
 	if s.run == nil || s.run.history != state.History {
 		s.startRun(state, s.env.Now())
@@ -109,7 +117,8 @@ func (s *Uploader) AfterApply(uint64) {
 	case r.forked:
 		s.failFlush("the bucket has entries of another leader or a cloned cluster")
 	case r.tip.Index >= state.Written:
-		s.endFlush()
+		f.complete = true
+		s.closeSeries(f)
 	case s.busy || needsNoLog && s.fullBackups.busy:
 	case f.jobs == maxFlushJobs:
 		s.failFlush(cmp.Or(s.Status().Problem, "can't read the WAL"))
@@ -120,6 +129,12 @@ func (s *Uploader) AfterApply(uint64) {
 }
 
 func (s *Uploader) failFlush(reason string) {
+	if s.flush.complete {
+		s.env.Log(port.Info, "all writes are backed up, but the backup series stays open",
+			"error", reason)
+		s.endFlush()
+		return
+	}
 	markFlushFailed.Hit()
 	fields := []any{"revision", s.env.Machine().Revision(), "error", reason}
 	if s.run != nil && s.run.tip.Revision > 0 {

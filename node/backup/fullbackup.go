@@ -48,8 +48,7 @@ func (u *fullBackupUploader) due(r *run, point archive.Point, written uint64,
 	case r.needsFullBackup() || linked && u.obsolete(r):
 		return archive.FullBackup, now >= r.fullBackupAt
 	case r.fullBackupUnknown(), !r.probed && now < r.routineAt:
-	case now >= r.fullBackupAt &&
-		(grown || r.intruded || outdated(r.fullBackup, limits.FullBackupInterval)):
+	case now >= r.fullBackupAt && (grown || outdated(r.fullBackup, limits.FullBackupInterval)):
 		return archive.FullBackup, true
 	case now >= r.etcdAt && etcdInterval > 0 && outdated(r.etcd, etcdInterval):
 		return archive.Etcd, true
@@ -139,7 +138,6 @@ func (u *fullBackupUploader) confirm(r *run, o stateUpload) {
 		r.etcd = stateUpload{}
 	}
 	r.fullBackup = o
-	r.intruded = false
 	r.recent = o.at
 	r.recipients = u.ports.Backup.Recipients
 	// The segments uploaded meanwhile extend this backup, up to the next gap.

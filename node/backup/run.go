@@ -56,9 +56,8 @@ type run struct {
 	ownFrom  uint64
 	// forked is set if the bucket has a foreign object.
 	forked bool
-	// intruded is set if a clone has written to the log since the newest full backup, at entries
-	// before ownFrom. After another full backup, the latest state restores without a choice.
-	intruded bool
+	// needsOrigin is set until the bucket names the series' predecessor.
+	needsOrigin bool
 	// recent is where a probe starts to compare the log.
 	recent position
 	// probed is set once the bucket has been listed.
@@ -86,7 +85,7 @@ type run struct {
 // resume continues from the replicated record, for a leader with the given recipients.
 func (r *run) resume(state statemachine.BackupProgress, recipients uint64) {
 	u := state.Uploads
-	point := archive.Point{Index: max(state.Uploaded, u.Last), Revision: u.Revision}
+	point := archive.Point{Index: state.LastUpload(), Revision: u.Revision}
 	r.sent = position{Point: point, id: u.LastID, logBytes: u.LogBytes}
 	if state.Uploaded > 0 {
 		r.tip = r.sent

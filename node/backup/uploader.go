@@ -32,6 +32,9 @@ type Config struct {
 	FullBackupLane port.Lane
 	// NewHistory returns a unique name for a history, made of random letters and digits.
 	NewHistory func() string
+	// Place identifies the data directory, on this machine and since it has booted. No copy of the
+	// directory has the same, so a restart in place keeps the backup series. It is not 0.
+	Place uint64
 	// Stopped is called when a stopping member no longer waits for the bucket, so that the calls in
 	// flight can be cancelled.
 	Stopped func()
@@ -51,6 +54,8 @@ type Status struct {
 	On bool
 	// History is the name of the cluster's backups in the bucket, or empty if there is none yet.
 	History string
+	// Lineage is the first of the series that History continues, or else History.
+	Lineage string
 	// PendingAge is the age of the oldest entry that is not known to be in the bucket, or 0.
 	PendingAge time.Duration
 	// Problem describes all current failures. Only the leader reports any.
@@ -64,6 +69,7 @@ type Ports struct {
 	// Backup is nil if the member makes no backups.
 	Backup    *Config
 	WallClock port.WallClock
+	Network   port.Network
 }
 
 func (p *Ports) unixMs() int64 { return p.WallClock.Date().UnixMilli() }
@@ -106,6 +112,7 @@ type Uploader struct {
 
 	run         *run // nil unless this member leads a cluster that has a history
 	fullBackups fullBackupUploader
+	owner       ownership
 	// blocked records why this leader cannot start a run.
 	blocked taskFailures
 	// busy is set while the log lane has a job, possibly of an earlier run. Nothing is queued
@@ -126,9 +133,9 @@ type Uploader struct {
 	progressAt port.Instant
 	// uploadedIndex is statemachine.BackupProgress.Uploaded as of the last tick.
 	uploadedIndex uint64
-	// history is the backup series that this process has logged last.
-	history string
-	ticked  bool
+	// history is the backup series that this process has logged last, and lineage its lineage.
+	history, lineage string
+	ticked           bool
 }
 
 // New returns the continuous backup task.
@@ -167,8 +174,7 @@ func (s *Uploader) NeedsAfter() uint64 {
 	case s.run != nil:
 		return s.run.sent.Index
 	}
-	state := s.env.Machine().BackupProgress()
-	return max(state.Uploaded, state.Uploads.Last)
+	return s.env.Machine().BackupProgress().LastUpload()
 }
 
 // Status returns the status of the backups, as far as this member knows it.
@@ -179,6 +185,7 @@ func (s *Uploader) Status() (b Status) {
 	}
 	state := s.env.Machine().BackupProgress()
 	b.History = state.History
+	b.Lineage = state.Lineage()
 	if b.History == "" || state.Behind() {
 		// The replicated timestamp survives a restart. The local one is used if there is none, or
 		// if it came from a clock that was ahead.
@@ -204,6 +211,7 @@ func (s *Uploader) BeginTerm(term uint64) {
 	}
 	s.run = nil
 	s.blocked = taskFailures{}
+	s.owner = ownership{held: s.owner.held}
 }
 
 // Stop ends the run of a failed member, and tries to abort the full backup in flight. In a graceful
@@ -231,12 +239,14 @@ func (s *Uploader) Tick(now port.Instant) {
 		// Every member logs it, as a restore needs the name after most of them are lost. One that
 		// has not caught up may have missed a change, so its line must not be the latest.
 		level := port.Warn
-		if s.history == "" {
+		if s.history == "" || s.lineage == state.Lineage() {
 			level = port.Info
 		}
 		s.env.Log(level, "this cluster's backup series", "series", state.History)
 		s.history = state.History
+		s.lineage = state.Lineage()
 	}
+	s.trackOwnership(state, now)
 	s.fullBackups.maybeAbort()
 	if !s.env.IsLeader() || !s.env.AppliedOwnTerm() || s.env.Stopping() || s.env.Err() != nil ||
 		s.env.Machine().Phase() == logentry.Copying {
@@ -248,13 +258,17 @@ func (s *Uploader) Tick(now port.Instant) {
 	if state.History == "" {
 		s.run = nil
 		if !s.proposing {
-			note := logentry.BackupNote{History: s.ports.Backup.NewHistory()}
+			note := logentry.BackupNote{History: s.ports.Backup.NewHistory(), Place: s.place()}
 			s.proposeNote(note, s.ports.unixMs())
 		}
 		return
 	}
 	if err := s.ports.Backup.checkEncryption(state); err != nil {
 		s.blocked.report(s.env, taskLog, err)
+		return
+	}
+	if !s.mayExtend(state) {
+		s.acquireSeries(state, now)
 		return
 	}
 	if s.run == nil || s.run.history != state.History {
@@ -269,7 +283,8 @@ func (s *Uploader) startRun(state statemachine.BackupProgress, now port.Instant)
 		reader:  s.log.NewEntryReader(),
 		start:   archive.Point{Index: s.log.LastTermStart(), UnixMs: s.ports.unixMs()},
 		ownFrom: s.log.LastTermStart(),
-		// The first probe gets a head start, so that a clone usually leaves before it uploads.
+		// The first probe gets a head start, so that a disk that was rolled back in place usually
+		// leaves the series before it uploads.
 		uploadAt:     now.Add(s.env.Config().Limits.UploadInterval * 3 / 5),
 		routineAt:    now.Add(probeInterval(s.env)),
 		probeAt:      now,
@@ -279,6 +294,10 @@ func (s *Uploader) startRun(state statemachine.BackupProgress, now port.Instant)
 		pruneAt:      now,
 	}
 	s.run.resume(state, s.ports.Backup.Recipients)
+	if state.OnlyInherits() {
+		s.run.needsOrigin = true
+		s.run.uploadAt = now
+	}
 }
 
 // advance proposes a note and starts the jobs that are due.
@@ -288,14 +307,16 @@ func (s *Uploader) advance(r *run, now port.Instant) {
 		return
 	}
 	state := s.env.Machine().BackupProgress()
-	if n := r.note(s.env.Machine().Format()); n.Uploaded != state.Uploaded || n.Uploads != state.Uploads {
+	n := r.note(s.env.Machine().Format())
+	n.Place = s.place()
+	if n.Uploaded != state.Uploaded || n.Uploads != state.Uploads || n.Place != state.Place {
 		s.proposeNote(n, cmp.Or(r.tip.UnixMs, s.ports.unixMs()))
 	}
 	if !s.busy && now >= r.uploadAt && s.encryptionRecorded() {
 		s.upload(r, now)
 	}
 	switch {
-	case s.listing:
+	case s.listing, r.needsOrigin:
 	case now >= r.probeAt:
 		s.startAudit(r, now)
 	case now >= r.pruneAt && r.probed && r.fullBackup.Index > 0 && s.env.Config().BackupKeep > 0:
@@ -320,6 +341,10 @@ var (
 // upload uploads the entries up to the published view, and then the view itself if that is due.
 // After a gap it starts with the full backup.
 func (s *Uploader) upload(r *run, now port.Instant) {
+	if r.needsOrigin {
+		s.uploadOrigin(r, now)
+		return
+	}
 	if r.sent.Index > 0 && r.sent.Index < s.log.Segments()[0].Before {
 		s.skipLostEntries(r, wal.ErrGone)
 	}

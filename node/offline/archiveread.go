@@ -62,7 +62,7 @@ func (s *BucketReader) read(o archive.Object, consume func(io.Reader) error) err
 // further object would cost all retries again. It samples the oldest and the newest other objects.
 func (s *BucketReader) classifyUnreadable(o archive.Object, err error) error {
 	direct := cmp.Or(s.Direct, s.Bucket)
-	bases, listErr := archive.ListObjects(direct, o.History, archive.FullBackup, 0,
+	bases, listErr := archive.Alone(o.History).List(direct, archive.FullBackup, 0,
 		func(archive.Object) bool { return true })
 	if listErr != nil {
 		return fmt.Errorf("%s: %w", o.Name(), err)

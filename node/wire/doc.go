@@ -21,6 +21,7 @@
 //	KindHash              op uint8 | index uint64 | hash uint64
 //	KindValue             op uint8 | revision uint64 | sub-revision uint64 | key length uint64 |
 //	                      key | key-value
+//	KindSeries            0 for a request or 1 for a grant | name of the backup series
 //	KindLastRun           term uint64 | incarnation uint64
 //	KindAhead             term uint64 | last index uint64
 //	KindPing              a health report: see package health

@@ -50,6 +50,8 @@ const (
 	KindPing byte = 17
 	// KindCensus asks where the receiver's log ends. It needs format.Census.
 	KindCensus byte = 18
+	// KindSeries requests or grants the right to extend a backup series.
+	KindSeries byte = 19
 	// KindCensusResp is the response to KindCensus.
 	KindCensusResp byte = 20
 )
@@ -99,6 +101,8 @@ func MessageKind(payload []byte) string {
 		return "hash"
 	case KindValue:
 		return "value"
+	case KindSeries:
+		return "series"
 	}
 	return "unknown"
 }

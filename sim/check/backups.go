@@ -1,8 +1,10 @@
 package check
 
 import (
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/detcd/detcd/node"
@@ -23,6 +25,12 @@ type backupState struct {
 	noted map[string][]uint64
 	// orphans are the objects whose last upload has failed. They may still arrive.
 	orphans map[string]bool
+	// origins has the marker of each series that continues another.
+	origins []archive.Marker
+	// follows maps a series to the one that it has replaced in the Raft log.
+	follows map[string]string
+	// foreign is the series of the cluster that this one is a clone of, or empty.
+	foreign string
 	// attempts has all uploads that were begun.
 	attempts []uploadAttempt
 }
@@ -42,7 +50,7 @@ func (c *Checks) LeaderLacked(history string, from, to uint64) bool {
 		if a.Kind != archive.Log {
 			begins = a.Index
 		}
-		return a.History == history && from < begins && begins <= to &&
+		return c.descends(history, a.History) && from < begins && begins <= to &&
 			(a.walAfter > from || a.failedReads)
 	})
 }
@@ -52,7 +60,8 @@ func (c *Checks) addBucketChecks() {
 		return
 	}
 	c.backups = backupState{catalogs: map[string]*archive.Catalog{}, owners: map[string]uint64{},
-		noted: map[string][]uint64{}, orphans: map[string]bool{}}
+		noted: map[string][]uint64{}, orphans: map[string]bool{},
+		follows: map[string]string{}}
 	c.Bucket.Changed = c.handleBucketChange
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p, c.Counts.LastMemberRecoveries}
@@ -61,7 +70,7 @@ func (c *Checks) addBucketChecks() {
 
 // Restorable returns the last restorable entry of a backup series, or 0.
 func (c *Checks) Restorable(history string) (index uint64) {
-	for _, s := range c.catalog(history).Intervals() {
+	for _, s := range c.inherited(history, true).Intervals() {
 		index = s.To.Index
 	}
 	return index
@@ -91,9 +100,9 @@ func (c *Checks) Orphaned(o archive.Object) bool { return c.backups.orphans[o.Na
 // isRestorable reports whether an entry of a backup series can be restored, or could until it was
 // pruned.
 func (c *Checks) isRestorable(history string, index uint64) bool {
-	spans := c.catalog(history).Intervals()
+	spans := c.inherited(history, true).Intervals()
 	return slices.ContainsFunc(spans, func(s archive.RestorableInterval) bool {
-		return index <= s.To.Index && (index >= s.From.Index || c.startsBeforeRetention(s))
+		return index <= s.To.Index && (index >= s.From.Index || c.StartsBeforeRetention(s))
 	})
 }
 
@@ -104,10 +113,10 @@ func (c *Checks) catalog(history string) *archive.Catalog {
 	return c.backups.catalogs[history]
 }
 
-// startsBeforeRetention reports whether everything before a restorable interval is past retention,
+// StartsBeforeRetention reports whether everything before a restorable interval is past retention,
 // by any member's clock. Any of the interval's full backups proves that, as the first may be dated
 // far ahead.
-func (c *Checks) startsBeforeRetention(s archive.RestorableInterval) bool {
+func (c *Checks) StartsBeforeRetention(s archive.RestorableInterval) bool {
 	retention := c.Setup.Node.BackupKeep
 	limit := c.LatestDate().Add(time.Millisecond - retention)
 	bases := s.FullBackups[:1]
@@ -122,18 +131,30 @@ func (c *Checks) startsBeforeRetention(s archive.RestorableInterval) bool {
 // checkBackupNote checks a committed record of an upload. Members rely on it to truncate the log,
 // and to report healthy backups.
 func (c *Checks) checkBackupNote(n *logentry.BackupNote) {
+	if n != nil && n.Follows != "" {
+		c.backups.follows[n.History] = n.Follows
+		c.backups.noted[n.History] = slices.Clone(c.backups.noted[n.Follows])
+	}
 	if n == nil || n.Uploaded == 0 {
 		return
 	}
+	// An entry that the predecessor has recorded is there, even before the marker is uploaded.
+	inherited := slices.Contains(c.backups.noted[c.backups.follows[n.History]], n.Uploaded)
 	c.backups.noted[n.History] = append(c.backups.noted[n.History],
 		n.Uploaded, max(n.Uploaded, n.Uploads.Last))
-	if !c.isRestorable(n.History, n.Uploaded) {
+	if !inherited && !c.isRestorable(n.History, n.Uploaded) {
 		c.Failf("what counts as backed up can be restored", "%v, but the bucket offers %v", n,
-			c.catalog(n.History).Intervals())
+			c.inherited(n.History, true).Intervals())
 	}
 }
 
 func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool) {
+	if m, ok := archive.ParseMarker(name); ok {
+		if m.Follows != "" && !removed {
+			c.backups.origins = append(c.backups.origins, m)
+		}
+		return
+	}
 	o, ok := archive.Parse(name)
 	if !ok {
 		c.Failf("each moment that is offered restores", "the object %s has an unknown name", name)
@@ -150,25 +171,45 @@ func (c *Checks) handleBucketChange(name string, storedBytes int64, removed bool
 		c.Counts.Uploaded++
 		return
 	}
-	before := catalog.Intervals()
+	// The leader that prunes may be that of the series, or of any successor.
+	views := []*archive.Catalog{c.inherited(o.History, false)}
+	for _, m := range c.backups.origins {
+		if c.descends(m.History, o.History) {
+			views = append(views, c.inherited(m.History, false))
+		}
+	}
 	*catalog = *catalog.Without(o)
 	c.Counts.Pruned++
-	sameState := func(a, b archive.Object) bool { return a.Index == b.Index }
-	left := len(slices.CompactFunc(slices.Clone(catalog.FullBackups), sameState))
-	if o.Kind == archive.FullBackup && left < 3 {
-		c.Failf("pruning keeps three full backups", "without %s, %d are left", name, left)
+	var invariant, reason string
+	for _, view := range views {
+		invariant, reason = c.judgePruning(view, o)
+		if invariant == "" {
+			return
+		}
 	}
-	after := catalog.Intervals()
-	for i, old := range before {
+	c.Failf(invariant, "without %s, %s", name, reason)
+}
+
+// judgePruning returns the invariant that an object's removal violates, if any.
+func (c *Checks) judgePruning(catalog *archive.Catalog, o archive.Object) (invariant, why string) {
+	rest := catalog.Without(o)
+	sameState := func(a, b archive.Object) bool { return a.Index == b.Index }
+	left := len(slices.CompactFunc(slices.Clone(rest.FullBackups), sameState))
+	if o.Kind == archive.FullBackup && left < 3 {
+		return "pruning keeps three full backups", fmt.Sprintf("%d are left", left)
+	}
+	after := rest.Intervals()
+	for i, old := range catalog.Intervals() {
 		covers := func(s archive.RestorableInterval) bool {
 			return s.To.Index >= old.To.Index &&
-				(s.From.Index <= old.From.Index || c.startsBeforeRetention(s))
+				(s.From.Index <= old.From.Index || c.StartsBeforeRetention(s))
 		}
 		if !slices.ContainsFunc(after, covers) {
-			c.Failf("pruning keeps what a kept moment needs", "without %s the span %d, from %v to %v, "+
-				"is no longer there; %v are kept", name, i+1, old.From, old.To, c.Setup.Node.BackupKeep)
+			return "pruning keeps what a kept moment needs", fmt.Sprintf("the span %d, from %v to "+
+				"%v, is no longer there; %v are kept", i+1, old.From, old.To, c.Setup.Node.BackupKeep)
 		}
 	}
+	return "", ""
 }
 
 // checkedBucket checks one process's writes to the bucket.
@@ -183,7 +224,7 @@ func (b checkedBucket) Put(name string, write func(io.Writer) error) (int64, err
 	b.checkOwner(name)
 	o, _ := archive.Parse(name)
 	b.checks.backups.attempts = append(b.checks.backups.attempts, uploadAttempt{o,
-		b.process.Member.FileAccounting().Segments[0].Before,
+		max(b.process.Member.FileAccounting().Segments[0].Before, b.process.Replica.Installed),
 		b.process.Replica.Host.FailedReads() > 0})
 	stored, err := b.Bucket.Put(name, write)
 	b.checks.backups.orphans[name] = err != nil
@@ -196,16 +237,20 @@ func (b checkedBucket) Remove(name string) error {
 }
 
 func (b checkedBucket) checkOwner(name string) {
-	o, _ := archive.Parse(name)
+	history, _, _ := strings.Cut(name, "/")
+	if history == b.checks.backups.foreign {
+		b.checks.Failf("a clone never writes to the original's series", "%s modifies %s",
+			b.process.Replica, name)
+	}
 	owners := b.checks.backups.owners
-	if _, known := owners[o.History]; !known {
+	if _, known := owners[history]; !known {
 		exists := false // if so, it belongs to the preceding run
-		_ = b.Bucket.List(o.History+"/", "", func(string, int64) bool { exists = true; return false })
+		_ = b.Bucket.List(history+"/", "", func(string, int64) bool { exists = true; return false })
 		if !exists {
-			owners[o.History] = b.clusterNumber
+			owners[history] = b.clusterNumber
 		}
 	}
-	if owner, known := owners[o.History]; !known || owner != b.clusterNumber {
+	if owner, known := owners[history]; !known || owner != b.clusterNumber {
 		b.checks.Failf("a cluster leaves the backups of others alone", "%s modifies %s",
 			b.process.Replica, name)
 	}

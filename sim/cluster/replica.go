@@ -35,6 +35,8 @@ type Replica struct {
 	StartPlanned bool
 	// Stopping is set after a request to stop. Absent keeps the member down.
 	Stopping, Absent bool
+	// Moves counts its reboots, and the replacements of its disks by copies.
+	Moves uint64
 	// Reads is the newest format version that its build reads, or 0 for all.
 	Reads format.Version
 
@@ -153,6 +155,7 @@ func (p *Process) ports() node.Ports {
 		ports.Backup = &backup.Config{Bucket: b,
 			LogLane: b.Lane(s.Host, "shipping"), FullBackupLane: b.Lane(s.Host, "bases"),
 			ListLane: b.Lane(s.Host, "listings"), Host: s.Name,
+			Place:      max(1, uint64(s.Peer.ID)+s.Moves<<40),
 			NewHistory: func() string { return fmt.Sprintf("%016x", s.idRNG.Uint64()) }}
 	}
 	if incarnation := s.Starts; c.Setup.Publishing {
@@ -222,6 +225,9 @@ func (s *Replica) Crash(powerLoss bool) {
 	notify(c.On.Crashing, s)
 	before, now := c.World.Counts, &c.World.Counts
 	s.Host.Crash(powerLoss)
+	if powerLoss {
+		s.Moves++
+	}
 	lost, torn := now.LostWrites-before.LostWrites, now.TornWrites-before.TornWrites
 	if undone := now.UndoneNames - before.UndoneNames; lost+torn+undone > 0 {
 		c.Story.SayOf(story.OfDisk,

@@ -117,8 +117,9 @@ func RestoreFromBucket(r *Run) {
 		return
 	}
 	rng := r.World.Stream("restoring")
-	all, _ := archive.List(r.Bucket) // the bucket is healthy
-	for _, catalog := range all {
+	all, _ := archive.ListCandidates(r.Bucket) // the bucket is healthy
+	for _, series := range all {
+		catalog, _ := archive.ListFrom(r.Bucket, series, 0)
 		from := &offline.BucketReader{Bucket: r.Bucket, Catalog: catalog}
 		checkGaps(r, catalog)
 		for _, s := range catalog.Intervals() {
@@ -149,6 +150,10 @@ func checkGaps(r *Run, catalog *archive.Catalog) {
 		return !slices.ContainsFunc(s.FullBackups, acknowledged)
 	})
 	for i := 1; i < len(spans); i++ {
+		if spans[i-1].FullBackups[0].History != spans[i].FullBackups[0].History &&
+			r.Checks.StartsBeforeRetention(spans[i]) {
+			continue // pruned, while a predecessor that no stop has closed stays
+		}
 		from, to := spans[i-1].To.Index, spans[i].From.Index
 		for _, o := range slices.Backward(catalog.Logs) {
 			if o.Index == from && r.Checks.Orphaned(o) {
@@ -236,10 +241,8 @@ func (sc *successor) startEmpty(r *Run) {
 
 // restoreFromBucket restores the bucket's newest state on all members.
 func (sc *successor) restoreFromBucket(r *Run) {
-	all, _ := archive.List(r.Bucket) // the bucket is healthy
-	history := backupState(r).History
-	own := slices.IndexFunc(all, func(c *archive.Catalog) bool { return c.History == history })
-	from := &offline.BucketReader{Bucket: r.Bucket, Catalog: all[own]}
+	catalog, _ := archive.ListFrom(r.Bucket, backupState(r).History, 0) // the bucket is healthy
+	from := &offline.BucketReader{Bucket: r.Bucket, Catalog: catalog}
 	sc.newRun(r, 1+2*sc.rng.Intn(2))
 	sc.Bucket.Take(r.Bucket)
 	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))

@@ -43,7 +43,11 @@ func StopsCleanly(r *Run) {
 			"bucket ends at %d", len(stopped), requested, want.Written, restorable)
 		return
 	}
+	rebooted := rng.Permille(500)
 	for _, s := range stopped {
+		if rebooted {
+			s.Moves++
+		}
 		s.StartSoon()
 	}
 	Recover(r, "after a clean stop of all members")

@@ -38,8 +38,8 @@ type bucketDamage struct {
 	cloneStates []core.IndexedHash
 }
 
-// DamagesBucket lets a clone write to the cluster's backup series, and loses or truncates objects.
-// No restore or drill may be misled, and the leader must make its state restorable again.
+// DamagesBucket lets a clone of the members' memory write to their series, and loses or truncates
+// objects. No restore or drill may be misled, and the leader must make its state restorable again.
 func DamagesBucket(r *Run) {
 	if !r.begin(hasBackups(r) &&
 		r.Leader().Process.Member.Status().Format >= format.BackupLinks) || !awaitStableLeader(r) {

@@ -78,6 +78,11 @@ const StoredValues = BackupLinks
 // same version as Census.
 const SigningKeys = Census
 
+// OwnedSeries adds the place of the leader, and a series' predecessor, to backup notes and the
+// state. From it on, a bucket has markers, and full backups have values as they are stored (bucket
+// format 3). It is the same version as Census.
+const OwnedSeries = Census
+
 const (
 	// Oldest is the oldest version that this build reads, and that of a cluster's first entries.
 	Oldest = Batches
@@ -114,7 +119,7 @@ var table = [...]Parts{
 	FileNames:  {Proposal: Backups, State: FileNames},
 
 	BackupLinks: {Proposal: BackupLinks, State: BackupLinks},
-	Census:      {Proposal: BackupLinks, State: BackupLinks},
+	Census:      {Proposal: Census, State: Census},
 }
 
 // Parts returns v's encodings. It panics if v is unknown.

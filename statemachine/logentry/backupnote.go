@@ -19,6 +19,13 @@ type BackupNote struct {
 	Ends bool
 	// Uploads is zero before format.BackupLinks.
 	Uploads Uploads
+	// Place identifies the leader's data directory, on its machine and since that has booted. It is
+	// 0 before format.OwnedSeries, as are the fields below.
+	Place uint64
+	// Follows, unless empty, is the cluster's series. The note replaces it with History, as the
+	// cluster may be a clone. Reached is the last entry before the leader's term.
+	Follows string
+	Reached uint64
 }
 
 // Uploads records the objects that restore a note's entry. With it the next leader continues the
@@ -63,18 +70,31 @@ func (n *BackupNote) String() string {
 	if n.Ends {
 		return fmt.Sprintf("the backups of history %s end", n.History)
 	}
+	if n.Follows != "" {
+		return fmt.Sprintf("the backups of history %s continue as %s", n.Follows, n.History)
+	}
 	return fmt.Sprintf("the backups of history %s reach entry %d", n.History, n.Uploaded)
 }
 
 func (n *BackupNote) append(b []byte, in format.Version) []byte {
 	b = codec.AppendString(b, n.History)
 	b = binary.AppendUvarint(b, n.Uploaded)
-	return AppendUploads(codec.AppendBool(b, n.Ends), &n.Uploads, in)
+	b = AppendUploads(codec.AppendBool(b, n.Ends), &n.Uploads, in)
+	if in < format.OwnedSeries {
+		return b
+	}
+	b = codec.AppendString(binary.AppendUvarint(b, n.Place), n.Follows)
+	return binary.AppendUvarint(b, n.Reached)
 }
 
 func decodeBackupNote(d *codec.Decoder, in format.Version) *BackupNote {
 	n := &BackupNote{History: d.Text(), Uploaded: d.Uvarint(), Ends: d.Bool(),
 		Uploads: DecodeUploads(d, in)}
+	if in >= format.OwnedSeries {
+		n.Place = d.Uvarint()
+		n.Follows = d.Text()
+		n.Reached = d.Uvarint()
+	}
 	if n.History == "" {
 		d.Fail()
 	}

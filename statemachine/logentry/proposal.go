@@ -27,7 +27,7 @@ import (
 //	2 change  byte kind, member, varint learner limit
 //	3 raise   empty; the new format version is the first byte of the proposal
 //	4 note    history, varint uploaded, byte ends; from format version 11 on. From 14 on,
-//	          Uploads follow
+//	          Uploads follow. From 15 on: varint place, follows, varint reached
 //
 // Each request of a batch holds exactly one operation. legacy.go has format version 1.
 type Proposal struct {

@@ -76,6 +76,20 @@ func (m *Member) BackupLag() (time.Duration, error) {
 	return time.Duration(lines[0].GetGauge().GetValue() * float64(time.Second)), nil
 }
 
+// BackupSeries returns the cluster's backup series, as the member knows it.
+func (m *Member) BackupSeries() (string, error) {
+	const name = "detcd_backup_series_info"
+	families, err := m.metrics()
+	if err != nil {
+		return "", err
+	}
+	lines := families[name].GetMetric()
+	if len(lines) != 1 {
+		return "", fmt.Errorf("the metrics of %s have %d lines of %s", m.Name, len(lines), name)
+	}
+	return lines[0].GetLabel()[0].GetValue(), nil
+}
+
 func (m *Member) metrics() (map[string]*dto.MetricFamily, error) {
 	text, err := m.httpGet("/metrics")
 	if err != nil {

@@ -153,6 +153,10 @@ func (m *Member) collectStatus(s sampleSink) {
 		s.boolGauge("detcd_backup_series_info", true,
 			"The cluster's backup series, as a label. A restore needs its last value. Always 1.",
 			"series", series)
+		s.boolGauge("detcd_backup_lineage_info", true,
+			"The first of the backup series that the cluster's series continues, as a label. "+
+				"A restart does not change it. Always 1.",
+			"lineage", status.Backup.Lineage)
 	}
 	if status.Backup.On {
 		s.add(prometheus.GaugeValue, "detcd_backup_unshipped_age_seconds",

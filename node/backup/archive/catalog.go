@@ -13,12 +13,14 @@ import (
 type Catalog struct {
 	// History is the name of the series.
 	History string
+	// Origin names its predecessor, or is zero. ListFrom includes the objects that it inherits.
+	Origin Marker
 	// FullBackups are the full backups, Logs the log segments, and EtcdSnapshots the etcd snapshot
 	// files.
 	FullBackups, Logs, EtcdSnapshots []Object
 }
 
-// List returns the catalog of each backup series in a bucket, the most recently written last.
+// List returns each backup series' own objects, the most recently written series last.
 func List(b port.Bucket) ([]*Catalog, error) {
 	var all []*Catalog
 	err := b.List("", "", func(name string, stored int64) bool {
@@ -190,17 +192,21 @@ type Summary struct {
 // Summarize summarizes a backup series. It skips the segments before the newest full backup, which
 // are the majority.
 func Summarize(b port.Bucket, history string) (s Summary, err error) {
-	c := Catalog{History: history}
-	c.FullBackups, err = ListObjects(b, history, FullBackup, 0, matchAll)
+	lineage, err := ReadLineage(b, history)
 	if err != nil {
 		return s, err
 	}
-	c.EtcdSnapshots, err = ListObjects(b, history, Etcd, 0, matchAll)
+	c := Catalog{History: history}
+	c.FullBackups, err = lineage.List(b, FullBackup, 0, matchAll)
+	if err != nil {
+		return s, err
+	}
+	c.EtcdSnapshots, err = lineage.List(b, Etcd, 0, matchAll)
 	if err != nil {
 		return s, err
 	}
 	s.FullBackup, s.Etcd = last(c.FullBackups), last(c.EtcdSnapshots)
-	c.Logs, err = ListObjects(b, history, Log, s.FullBackup.Index+1, matchAll)
+	c.Logs, err = lineage.List(b, Log, s.FullBackup.Index+1, matchAll)
 	if err != nil {
 		return s, err
 	}
@@ -221,28 +227,4 @@ func last(objects []Object) (o Object) {
 		o = objects[len(objects)-1]
 	}
 	return o
-}
-
-// ListObjects returns the objects of a kind that end at entry from or later, until accept returns
-// false.
-func ListObjects(b port.Bucket, history string, kind Kind, from uint64,
-	accept func(Object) bool) (found []Object, err error) {
-	err = forEachObject(b, history, kind, from, func(o Object) bool {
-		if !accept(o) {
-			return false
-		}
-		found = append(found, o)
-		return true
-	})
-	return found, err
-}
-
-// forEachObject visits the objects of a kind that end at entry from or later, until visit returns
-// false.
-func forEachObject(b port.Bucket, history string, kind Kind, from uint64, visit func(Object) bool) error {
-	return b.List(kindPrefix(history, kind), namePrefix(history, kind, from), func(name string, n int64) bool {
-		o, ok := Parse(name)
-		o.Stored = n
-		return !ok || visit(o)
-	})
 }

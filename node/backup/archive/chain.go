@@ -72,7 +72,8 @@ func (c *Catalog) Ancestors(head Object) iter.Seq[Object] {
 
 // Branch returns the catalog of head and its Ancestors.
 func (c *Catalog) Branch(head Object) *Catalog {
-	branch := &Catalog{History: c.History, EtcdSnapshots: upTo(c.EtcdSnapshots, head.Index)}
+	branch := &Catalog{History: c.History, Origin: c.Origin,
+		EtcdSnapshots: upTo(c.EtcdSnapshots, head.Index)}
 	for o := range c.Ancestors(head) {
 		objects := branch.objectsOf(o.Kind)
 		*objects = append(*objects, o)

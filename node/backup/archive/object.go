@@ -9,6 +9,11 @@
 // In bucket format 2, the names of full backups and log segments continue with -pPREV-iID-wWRITER.
 // These link each object to its predecessor: see chain.go. One series can have both formats.
 //
+// Bucket format 3 adds markers (marker.go), and its full backups have values as they are stored.
+//
+//	HISTORY/mark/INDEX-TIME-follows-ENTRY-OTHER   the series continues OTHER after ENTRY
+//	HISTORY/mark/INDEX-TIME-closed                a clean stop has uploaded all writes
+//
 // A name contains the Point at which its object ends. So a listing shows the restorable intervals
 // without an encryption key, and there is no index to maintain. Objects are immutable. Two leaders
 // may upload overlapping segments, as committed entries are identical everywhere.

@@ -31,17 +31,22 @@ type Retention struct {
 const pruneLookahead = 20_000
 
 // Prune removes the objects of a backup series that precede the last full backup older than
-// r.Period. It removes at most limit objects, and returns their number.
+// r.Period, also in the predecessors that the series replaces. It removes at most limit objects,
+// and returns their number.
 //
 // It relies only on its own listing. So several members, even deposed leaders, may prune at once:
 // each leaves a full backup and everything after it.
 func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 	limit int) (removed int, err error) {
+	lineage, err := readReplaced(b, history)
+	if err != nil {
+		return 0, err
+	}
 	// Leaders' clocks differ, so the first recent object ends the expired range. An object dated
 	// far in the future is removed only if an expired one follows it.
 	isRecent := func(o Object) bool { return now.Sub(o.Time()).Abs() <= r.Period }
 	listExpired := func(kind Kind) ([]Object, error) {
-		objects, err := ListObjects(b, history, kind, 0, matchAll)
+		objects, err := lineage.List(b, kind, 0, matchAll)
 		if kind == FullBackup && r.Uploaded.Index > 0 {
 			if slices.ContainsFunc(objects, r.Uploaded.resized) {
 				return nil, err
@@ -68,7 +73,7 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 	if err == nil && len(bases) > 1 {
 		// A recent segment also ends the range: later full backups only appear old.
 		end, beyond := last(bases).Index, 0
-		err = forEachObject(b, history, Log, bases[0].Index+1, func(o Object) bool {
+		err = lineage.forEach(b, Log, bases[0].Index+1, func(o Object) bool {
 			if isRecent(o) {
 				end = min(end, o.Index-1)
 			}
@@ -90,7 +95,7 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 		return 0, err
 	}
 	oldestKept, seen := last(bases), 0
-	logs, err := ListObjects(b, history, Log, 0, func(o Object) bool {
+	logs, err := lineage.List(b, Log, 0, func(o Object) bool {
 		seen++
 		return o.Index <= oldestKept.Index && seen <= limit
 	})
@@ -101,13 +106,21 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 	if etcds = trimUnusable(etcds); err != nil {
 		return 0, err
 	}
+	markers, err := lineage.obsoleteMarkers(b, oldestKept.Index)
+	if err != nil {
+		return 0, err
+	}
 	// Remove full backups first, so that none is left without its log.
+	var names []string
 	for _, o := range slices.Concat(bases[:len(bases)-1], etcds[:max(0, len(etcds)-1)], logs) {
-		if removed == limit {
-			break
-		}
-		if err := b.Remove(o.Name()); err != nil {
-			return removed, fmt.Errorf("remove %s: %w", o.Name(), err)
+		names = append(names, o.Name())
+	}
+	for _, m := range markers {
+		names = append(names, m.Name())
+	}
+	for _, name := range names[:min(len(names), limit)] {
+		if err := b.Remove(name); err != nil {
+			return removed, fmt.Errorf("remove %s: %w", name, err)
 		}
 		removed++
 	}

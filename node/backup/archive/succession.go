@@ -1,0 +1,134 @@
+package archive
+
+import (
+	"math"
+	"slices"
+
+	"github.com/detcd/detcd/node/port"
+)
+
+// A clone of a quiet cluster looks like its restart. So a successor replaces a series only if it is
+// the only one, a clean stop has closed that series, and the successor had all entries of that
+// stop. Only then does a restore choose the successor unasked, and a leader prune the predecessor.
+
+// succession is a bucket's series and their markers.
+type succession struct {
+	bucket port.Bucket
+	series []listedSeries
+	// The maps are by series, and never iterated.
+	markers    map[string]markers
+	successors map[string][]Marker
+}
+
+func readSuccession(b port.Bucket) (*succession, error) {
+	series, err := listSeries(b)
+	if err != nil {
+		return nil, err
+	}
+	s := &succession{b, series, map[string]markers{}, map[string][]Marker{}}
+	followed := map[string]bool{}
+	for _, listed := range series {
+		s.markers[listed.name], err = listMarkers(b, listed.name)
+		if err != nil {
+			return nil, err
+		}
+		followed[s.markers[listed.name].origin().Follows] = true
+	}
+	for _, listed := range series {
+		// A series that has ended before its first upload competes with no other.
+		origin := s.markers[listed.name].origin()
+		if !listed.onlyMarkers || followed[listed.name] {
+			s.successors[origin.Follows] = append(s.successors[origin.Follows], origin)
+		}
+	}
+	return s, nil
+}
+
+// replacement returns the series that replaces another, or "".
+func (s *succession) replacement(history string) (string, error) {
+	closedAt, successors := s.markers[history].closedAt(), s.successors[history]
+	if closedAt == 0 || len(successors) != 1 || successors[0].Index < closedAt {
+		return "", nil
+	}
+	for _, kind := range []Kind{FullBackup, Log} {
+		reopened := false
+		err := Alone(history).forEach(s.bucket, kind, closedAt+1, func(Object) bool {
+			reopened = true
+			return false
+		})
+		if err != nil || reopened {
+			return "", err
+		}
+	}
+	return successors[0].History, nil
+}
+
+// ListCandidates returns the backup series in a bucket that no successor replaces. Any of them may
+// have the latest state of a cluster.
+func ListCandidates(b port.Bucket) (names []string, err error) {
+	s, err := readSuccession(b)
+	if err != nil {
+		return nil, err
+	}
+	for _, listed := range s.series {
+		replacement, err := s.replacement(listed.name)
+		if err != nil {
+			return nil, err
+		}
+		if replacement == "" && !listed.onlyMarkers {
+			names = append(names, listed.name)
+		}
+	}
+	return names, nil
+}
+
+// readReplaced returns a series, after all objects of the predecessors that it replaces.
+func readReplaced(b port.Bucket, history string) (Lineage, error) {
+	l := Alone(history)
+	own, err := listMarkers(b, history)
+	if err != nil || own.origin().Follows == "" {
+		return l, err
+	}
+	s, err := readSuccession(b)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		predecessor := s.markers[l[0].history].origin().Follows
+		replacement, err := s.replacement(predecessor)
+		if err != nil || replacement != l[0].history || l.has(predecessor) {
+			return l, err
+		}
+		l = slices.Insert(l, 0, lineagePart{history: predecessor, upTo: math.MaxUint64})
+	}
+}
+
+// obsoleteMarkers returns the markers of the oldest predecessors that have no object left, and
+// those of clean stops before an entry that a later stop supersedes.
+func (l Lineage) obsoleteMarkers(b port.Bucket, before uint64) (obsolete []Marker, err error) {
+	empty := true
+	for i, p := range l {
+		empty = empty && i < len(l)-1
+		if empty {
+			err = b.List(p.history+"/", "", func(name string, _ int64) bool {
+				_, isObject := Parse(name)
+				empty = !isObject
+				return empty
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+		all, err := listMarkers(b, p.history)
+		if err != nil {
+			return nil, err
+		}
+		superseded := min(before, all.closedAt())
+		for _, m := range all {
+			if empty || m.Follows == "" && m.Index < superseded {
+				obsolete = append(obsolete, m)
+			}
+		}
+	}
+	return obsolete, nil
+}

@@ -19,6 +19,8 @@ import (
 	"github.com/detcd/detcd/node/storage"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 func diskUsage(t *testing.T, d port.Disk) int64 {
@@ -60,8 +62,8 @@ func wholeState(t *testing.T, v *statemachine.View) []byte {
 }
 
 // smallValueFiles starts a member that takes no second full backup by itself.
-func smallValueFiles(t *testing.T) (*node.Cluster, *node.TestMember) {
-	c, l := node.NewBackupCluster(t, 1)
+func smallValueFiles(t *testing.T, version format.Version) (*node.Cluster, *node.TestMember) {
+	c, l := node.NewBackupClusterAt(t, 1, version)
 	limits := &c.Config().Limits
 	limits.FullBackupAfterBytes = math.MaxInt64
 	limits.ValueMemory = 32 << 10
@@ -76,7 +78,7 @@ func smallValueFiles(t *testing.T) (*node.Cluster, *node.TestMember) {
 // that stay are spread over the files, which therefore can't just be deleted.
 func TestUploaded_ALongLogFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
-	c, l := smallValueFiles(t)
+	c, l := smallValueFiles(t, format.Newest)
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, 4<<10)
 	for i := range 2000 {
@@ -96,10 +98,18 @@ func TestUploaded_ALongLogFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 	restoresInTwiceTheSpace(t, c, 1, diskUsage(t, l.Disk()))
 }
 
-// The member stores old versions as deltas, and a full backup does not.
+// The member stores old versions as deltas. A full backup does so only from bucket format 3 on.
 func TestUploaded_ALongHistoryFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
-	c, l := smallValueFiles(t)
+	whole, stored := backUpLongHistory(t, format.BackupLinks), backUpLongHistory(t, format.Newest)
+	if stored > whole/4 {
+		t.Errorf("a full backup takes %d bytes with stored values, and %d without", stored, whole)
+	}
+}
+
+// backUpLongHistory checks the restore of many similar versions, and returns their backup's size.
+func backUpLongHistory(t *testing.T, version format.Version) int64 {
+	c, l := smallValueFiles(t, version)
 	random := rand.NewChaCha8([32]byte{})
 	value := make([]byte, 4<<10)
 	_, _ = random.Read(value)
@@ -113,6 +123,13 @@ func TestUploaded_ALongHistoryFitsInTwiceTheMembersDiskSpace(t *testing.T) {
 	c.Run(time.Minute)
 	// The WAL is left out, as it may shrink at any time.
 	restoresInTwiceTheSpace(t, c, l.View().Revision(), sizeOfFiles(t, l.Disk(), l.Names("values-")))
+	from := lastHistory(t, c)
+	inMemory, _, err := from.StateAt(offline.RecoveryTarget{}, store.External{})
+	if err != nil || keysHash(inMemory.Publish()) != keysHash(l.View()) {
+		t.Fatalf("without a disk, a restore gives other keys: error %v", err)
+	}
+	wholeState(t, inMemory.Publish())
+	return from.Catalog.FullBackups[len(from.Catalog.FullBackups)-1].Stored
 }
 
 // restoresInTwiceTheSpace verifies, and restores from the full backup of a revision.

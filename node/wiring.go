@@ -248,7 +248,7 @@ func (m *Member) wireServices(env *core.Env) {
 		m.storage.Transfers().Sender().Acknowledged)
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
-	hooks := backup.Hooks{MustUnpin: m.mustUnpin,
+	hooks := backup.Hooks{MustUnpin: m.mustUnpin, StoredReader: m.storage.Transfers().StoredReader,
 		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published}
 	m.uploader = backup.New(env, &m.layers.backup, hooks, m.log, m.views, m.proposals)
 

@@ -29,7 +29,8 @@ import (
 //	E  a change from the compact revision on: sub, key-value or tombstone; by revision
 //	   From format version 8, the signature (store/author.go) precedes the key-value of B and E.
 //	b, e  B and E with a reference to a value file (store/reference.go); only in local snapshots
-//	p, s  B and E with a value's stored form (store/stored.go); to peers, from format version 14
+//	p, s  B and E with a value's stored form (store/stored.go); to peers from format version
+//	      14, and in full backups from 15
 //	L  lease; by id (its keys follow from their versions)
 //	S  session; by proposer
 //	M  member; by id

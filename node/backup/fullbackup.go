@@ -9,6 +9,8 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // retryDelayFactor is the minimum delay after a failed upload, as a multiple of the upload's
@@ -21,6 +23,8 @@ type fullBackupUploader struct {
 	env       *core.Env
 	ports     *Ports
 	mustUnpin func(compacted int64) bool
+	// storedReader is Hooks.StoredReader.
+	storedReader func() func(store.Extent) ([]byte, error)
 
 	// busy is set while the lane has a job, or is reserved for one.
 	busy bool
@@ -68,6 +72,10 @@ func (u *fullBackupUploader) pin(kind archive.Kind, view *statemachine.View, poi
 	o := archive.Object{History: view.BackupProgress().History, Kind: kind, Point: point}
 	u.busy = true
 	u.pinned = newStateContent(o, view, &u.env.Config().Limits)
+	if kind == archive.FullBackup && view.Format() >= format.OwnedSeries {
+		// A value that fails its frame's checksum is read in full, which repairs it.
+		u.pinned.snapshot.ReadStored = u.storedReader()
+	}
 }
 
 // release releases the pinned view and the lane. The lane must not be reading the view.

@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // maxReadFailures is the number of failed WAL reads after which entries count as lost. The process
@@ -94,6 +95,8 @@ type Hooks struct {
 	StateHashAt func(index uint64) (hash uint64, known bool)
 	// Published reports whether the member has committed an entry since its start, and applied it.
 	Published func() bool
+	// StoredReader returns a statemachine.SnapshotReader.ReadStored for one full backup.
+	StoredReader func() func(store.Extent) ([]byte, error)
 }
 
 // Uploader is the continuous backup task. The leader uploads. The other members retain the entries
@@ -150,7 +153,8 @@ func New(
 		stateHashAt: hooks.StateHashAt,
 		published:   hooks.Published,
 		propose:     p.ProposeBackupNote,
-		fullBackups: fullBackupUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin},
+		fullBackups: fullBackupUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin,
+			storedReader: hooks.StoredReader},
 	}
 }
 

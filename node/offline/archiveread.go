@@ -50,7 +50,8 @@ func (s *BucketReader) read(o archive.Object, consume func(io.Reader) error) err
 	switch {
 	case err == nil, errors.Is(err, errTargetReached):
 		return err
-	case missing, errors.Is(err, port.ErrObjectCorrupt), errors.Is(err, statemachine.ErrSnapshot):
+	case missing, errors.Is(err, port.ErrObjectCorrupt), errors.Is(err, statemachine.ErrSnapshot),
+		errors.Is(err, statemachine.ErrStoredValue):
 		return &ObjectError{Object: o, Err: err}
 	case body.err != nil && !errors.Is(err, port.ErrNoKey):
 		return s.classifyUnreadable(o, err)

@@ -54,11 +54,28 @@ func (r *reclaimer) shrink(m *statemachine.Machine) error {
 	return r.reclaim(m)
 }
 
-// load reads a full backup, which has every version in full, and rebuilds the deltas.
+// load reads a full backup. Before bucket format 3 that has every version in full, so the deltas
+// are rebuilt.
 func (r *reclaimer) load(in io.Reader, outside store.External) (*statemachine.Machine, error) {
 	outside.BuildDeltas = r.files != nil
+	files := r.files
+	if files == nil { // a delta precedes its base, so it needs a file
+		var err error
+		files, err = valuesInMemory()
+		if err != nil {
+			return nil, err
+		}
+		outside = store.External{Files: files, FilesAllowed: true}
+	}
 	restorer := statemachine.NewRestorer(format.Newest, outside)
-	restorer.AfterRecord = r.reclaim
+	restorer.AcceptStored(files)
+	restorer.AfterRecord = func(m *statemachine.Machine) error {
+		if m.Format() >= format.OwnedSeries {
+			m.Replaced() // the leader has already chosen the deltas
+			return nil
+		}
+		return r.reclaim(m)
+	}
 	if _, err := io.Copy(restorer, in); err != nil {
 		return nil, err
 	}

@@ -123,9 +123,7 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 	state.compacted = view.CompactRevision()
 	stored := view.Format() >= format.StoredValues && !t.sender.WantsWhole(to)
 	if stored {
-		// The budget is at most half of the memory.
-		fitInCache := t.values.machine.ValuesInFiles()/2 < t.values.external.Budget
-		read := t.values.files.StoredReader(fitInCache)
+		read := t.StoredReader()
 		state.ReadStored = func(p store.Extent) ([]byte, error) {
 			state.reads++
 			return read(p)
@@ -138,6 +136,13 @@ func (t *Transfers) Start(msg *raftpb.Message) {
 		Stored:   stored,
 		Compress: t.values.allowed(),
 	})
+}
+
+// StoredReader returns a reader of stored forms, for one copy of all values.
+func (t *Transfers) StoredReader() func(store.Extent) ([]byte, error) {
+	// The budget is at most half of the memory.
+	fitInCache := t.values.machine.ValuesInFiles()/2 < t.values.external.Budget
+	return t.values.files.StoredReader(fitInCache)
 }
 
 // countedSnapshot counts the reads of stored forms, so that the sender can bound its jobs by them.

@@ -10,8 +10,8 @@ import (
 	"github.com/detcd/detcd/statemachine/codec"
 )
 
-// A snapshot for a peer may contain a value in its stored form, compressed or as a delta, so that
-// neither side encodes it again:
+// A snapshot for a peer or a bucket may contain a value in its stored form, compressed or as a
+// delta, so that neither side encodes it again:
 //
 //	size | hash 8 | CRC | base | length | stored form | key-value without its value
 //

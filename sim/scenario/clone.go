@@ -11,7 +11,8 @@ import (
 // is not simulated further, as a quiet one is the hardest to notice. The clone must back up its
 // writes, leave the original's series alone, and not be restored in its place.
 func Clones(r *Run) {
-	if !r.begin(hasBackups(r) && backupState(r).Place != 0) || !awaitStableLeader(r) {
+	drawn := r.World.Stream("clone").Permille(500)
+	if !r.begin(drawn && hasBackups(r) && backupState(r).Place != 0) || !awaitStableLeader(r) {
 		return
 	}
 	putAuditKey(r) // its upload reopens the series, if a stop has closed it

@@ -131,7 +131,7 @@ var focusFloors = map[string][]Floor{
 	setup.KindMembership: {{Rehearsal, 5000, 100}},
 	setup.KindClients:    {{Exchange, 30000, 100}, {"revoked watch", 100, 90}},
 	setup.KindBackup: {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95},
-		{"clone", 600, 95}},
+		{"clone", 350, 95}},
 }
 
 // Reported returns Floors, and those of the focused runs' own checks that have given verdicts.

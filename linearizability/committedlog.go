@@ -33,6 +33,7 @@ type CommittedLog struct {
 	events      []*mvccpb.Event // all events, in order
 	eventsByKey map[EventKey][]*mvccpb.Event
 	compactions []Compaction
+	gaps        []Gap
 }
 
 // applyResult is a request's response, and the state after it.
@@ -46,6 +47,12 @@ type applyResult struct {
 type Compaction struct {
 	Position int
 	Revision int64
+}
+
+// Gap is the revisions between Last and Next, which the request at Position has skipped.
+type Gap struct {
+	Position   int
+	Last, Next int64
 }
 
 // EventKey identifies an event almost uniquely: see CommittedLog.EventsWithKey.
@@ -68,7 +75,10 @@ func NewCommittedLog(log []Applied, firstApplied func(index uint64) Timestamp) *
 	state := model.New()
 	for pos, a := range log {
 		state.SkipTo(a.PrevRevision)
-		resp, err := state.Apply(a.Request)
+		if a.SkipTo != 0 {
+			t.gaps = append(t.gaps, Gap{pos, state.Revision(), a.SkipTo})
+		}
+		resp, err := a.Apply(state)
 		if err != nil {
 			resp = nil
 		}
@@ -107,6 +117,20 @@ func (t *CommittedLog) Response(pos int) proto.Message { return t.results[pos].r
 
 // Compactions returns the log's compactions, in order.
 func (t *CommittedLog) Compactions() []Compaction { return t.compactions }
+
+// Gaps returns the log's gaps, in order.
+func (t *CommittedLog) Gaps() []Gap { return t.gaps }
+
+// RevisionBefore returns the revision that precedes another by n. Skipped revisions do not count.
+func (t *CommittedLog) RevisionBefore(revision, n int64) int64 {
+	for _, g := range slices.Backward(t.gaps) {
+		if since := revision - g.Next; since >= 0 && since < n {
+			revision = g.Last
+			n -= since + 1
+		}
+	}
+	return revision - n
+}
 
 // NoPosition is the position of a request that never happened. It exceeds all positions.
 const NoPosition = int(^uint(0) >> 1)

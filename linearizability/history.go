@@ -81,6 +81,22 @@ type Applied struct {
 	// PrevRevision is the revision before the request, if the log holds only the writes to some
 	// keys. It is 0 in a complete log. Only CommittedLog uses it.
 	PrevRevision int64
+	// SkipTo, unless 0, is the revision to which a restored or recovered cluster skips before the
+	// request. The revisions in between are a gap.
+	SkipTo int64
+}
+
+// Apply applies the request, and the gap before it, to a state.
+func (a *Applied) Apply(state *model.State) (proto.Message, error) {
+	return a.ApplyFor(model.CallerOf(a.Request), state)
+}
+
+// ApplyFor is Apply for caller c, ignoring the caller in the request's header.
+func (a *Applied) ApplyFor(c model.Caller, state *model.State) (proto.Message, error) {
+	if a.SkipTo != 0 {
+		state.AddGap(a.SkipTo)
+	}
+	return state.ApplyFor(c, a.Request)
 }
 
 // InRange reports whether key is in the API range [from, end). An empty end means from alone, and

@@ -257,7 +257,8 @@ func TestRecoverAsNewAt(t *testing.T) {
 	l.Kill()
 	for bump, cluster := range map[int64]uint64{0: 7, 1000: 8} {
 		fresh := world.NewDisk()
-		left, err := offline.RecoverAsNewAt(core.Config{}, old, offline.RecoveryTarget{Revision: revisions[30]}, offline.NewClusterOptions{Cluster: cluster, RevisionBump: bump}, node.Ports{WALDisk: fresh, SnapshotDisk: fresh})
+		left, err := offline.RecoverAsNewAt(core.Config{}, old, offline.RecoveryTarget{Revision: revisions[30]}, offline.NewClusterOptions{Cluster: cluster, RevisionBump: bump,
+			KeepRevisions: bump == 0}, node.Ports{WALDisk: fresh, SnapshotDisk: fresh})
 		if err != nil || left.Revision != revisions[30] {
 			t.Fatalf("%+v, error %v", left, err)
 		}

@@ -63,9 +63,10 @@ func TestForceNewCluster_KeepsWhatWasAcknowledged(t *testing.T) {
 		t.Error("the put is lost")
 	}
 	two.Kill()
-	if _, changed, err := offline.ForceNewCluster(two.Config(), two.Ports()); changed ||
+	// A sole member's data may be an old copy.
+	if left, _, err := offline.ForceNewCluster(two.Config(), two.Ports()); !left.GapDue ||
 		err != nil {
-		t.Fatalf("a second time: changed: %v, error %v", changed, err)
+		t.Fatalf("a second time: %+v, error %v", left, err)
 	}
 	two.Open()
 	lost.Open()

@@ -65,6 +65,9 @@ func (m *Machine) applyProposal(maxRevision int64, index, term uint64, e *logent
 		}
 		return []Result{m.applyMemberChange(e.Change)}, true
 	}
+	if e.Gap != (logentry.Gap{}) {
+		m.applyGap(e.Gap)
+	}
 	if wantResults {
 		results = make([]Result, len(e.Requests))
 	}

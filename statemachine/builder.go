@@ -59,12 +59,13 @@ func (b *Builder) addHead(h *stateHeader) error {
 	if b.keys != nil {
 		return errors.New("duplicate header")
 	}
-	if h.rev < 1 || h.compacted > h.rev {
-		return fmt.Errorf("invalid header: revision %d, compact revision %d", h.rev, h.compacted)
+	if h.rev < 1 || h.compacted > h.rev || !h.gaps.Valid(h.rev) {
+		return fmt.Errorf("invalid header: revision %d, compact revision %d, gaps %v",
+			h.rev, h.compacted, h.gaps)
 	}
 	b.m.head = *h.head
 	b.m.setFormat(h.format)
-	b.keys = b.m.keys.Load(h.rev, h.compacted)
+	b.keys = b.m.keys.Load(h.rev, h.compacted, h.gaps)
 	return nil
 }
 

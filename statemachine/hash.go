@@ -34,6 +34,9 @@ func (v *View) DataHash() uint64 {
 	})
 	b := binary.LittleEndian.AppendUint64(nil, content)
 	b = binary.AppendVarint(binary.AppendVarint(b, v.Revision()), v.CompactRevision())
+	if v.dueGap.Due || len(v.Gaps()) > 0 {
+		b = v.stateHeader().appendGaps(b)
+	}
 	return xxhash.Sum64(v.head.appendAuth(b))
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/detcd/detcd/statemachine/codec"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 )
 
 // head is the replicated state other than keys and tables.
@@ -24,6 +25,7 @@ type head struct {
 	departing []logentry.MemberInfo
 	backup    BackupProgress
 	following Following
+	dueGap    DueGap
 }
 
 // stateHeader is the head together with the revisions, which package mvcc owns. It is the first
@@ -32,14 +34,17 @@ type stateHeader struct {
 	*head
 	rev       int64 // the newest main revision
 	compacted int64 // the oldest readable revision; -1 before the first compaction
+	gaps      mvcc.Gaps
 }
 
 func (m *Machine) stateHeader() stateHeader {
-	return stateHeader{head: &m.head, rev: m.Revision(), compacted: m.CompactRevision()}
+	return stateHeader{head: &m.head, rev: m.Revision(), compacted: m.CompactRevision(),
+		gaps: m.Gaps()}
 }
 
 func (v *View) stateHeader() stateHeader {
-	return stateHeader{head: &v.head, rev: v.Revision(), compacted: v.CompactRevision()}
+	return stateHeader{head: &v.head, rev: v.Revision(), compacted: v.CompactRevision(),
+		gaps: v.Gaps()}
 }
 
 // authHead is the authentication state other than users and roles.
@@ -63,7 +68,12 @@ func (h stateHeader) append(b []byte) []byte {
 	b = h.appendAuth(b)
 	b = h.appendDeparting(b)
 	b = h.appendBackupProgress(b)
-	return h.appendFollowing(b)
+	b = h.appendFollowing(b)
+	b = h.appendGaps(b)
+	if h.dueGap.Due {
+		b = binary.AppendVarint(b, h.dueGap.Known)
+	}
+	return b
 }
 
 // appendFollowing appends the fields that exist from format.Shadows on.
@@ -120,6 +130,9 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	if h.storesPromotion() && h.following.Phase.Follows() {
 		h.following.Promotion = decodePromotion(d)
 	}
+	if version.Parts().State >= format.Gaps {
+		h.decodeGaps(d)
+	}
 	return h
 }
 
@@ -136,5 +149,6 @@ func (h stateHeader) stateHash(content uint64) uint64 {
 	b = h.appendAuth(b)
 	b = h.appendBackupProgress(b)
 	b = h.appendFollowing(b)
+	b = h.appendGaps(b)
 	return xxhash.Sum64(b)
 }

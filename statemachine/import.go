@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -19,6 +20,7 @@ type Imported struct {
 	Index, Term uint64
 	// Revision is the current revision, and Compacted the oldest readable one, or -1.
 	Revision, Compacted int64
+	Gaps                mvcc.Gaps
 	ClusterVersion      string
 	Downgrade           Downgrade
 	ConfState           []byte // as for SetConfState
@@ -65,6 +67,12 @@ func NewImporter(state Imported) (*Importer, error) {
 		}
 	}
 	header := &stateHeader{head: &h, rev: max(state.Revision, 1), compacted: -1}
+	if format.Newest >= format.Gaps {
+		header.gaps = state.Gaps.After(state.Compacted)
+	}
+	if len(header.gaps) > 0 {
+		h.format = format.Gaps
+	}
 	return im, im.builder.Add(Item{kind: headItem, head: header})
 }
 

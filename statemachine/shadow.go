@@ -61,7 +61,7 @@ func (m *Machine) applyFollow(r *logentry.Follow) error {
 	}
 	switch r.Kind {
 	case logentry.FollowChanges:
-		return m.followChanges(&r.Changes)
+		return m.followChanges(&r.Changes, r.Revision)
 	case logentry.FollowCompact:
 		_, err := m.compact(&pb.CompactionRequest{Revision: r.Revision})
 		return err

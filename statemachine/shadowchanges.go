@@ -9,6 +9,7 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/codec"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -36,8 +37,8 @@ var (
 )
 
 // followChanges applies the source's changes. If they do not follow from the state, the shadow
-// stops.
-func (m *Machine) followChanges(c *logentry.Changes) error {
+// stops. gapsEnd is as for copyGap.
+func (m *Machine) followChanges(c *logentry.Changes, gapsEnd int64) error {
 	f := &m.following
 	if c.After != m.Revision() || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
 		c.Copied && f.Phase != logentry.Copying {
@@ -71,6 +72,7 @@ func (m *Machine) followChanges(c *logentry.Changes) error {
 		for n < len(list) && list[n].Mod == list[0].Mod {
 			n++
 		}
+		m.copyGap(list[0].Mod-1, c, gapsEnd)
 		if reason := m.validateRevision(list[:n], c); reason != "" {
 			m.stopFollowing(reason)
 			return nil
@@ -79,10 +81,19 @@ func (m *Machine) followChanges(c *logentry.Changes) error {
 		list = list[n:]
 	}
 	if c.Copied && c.Head >= m.Revision() && c.Head <= m.maxRevision {
+		m.copyGap(c.Head, c, gapsEnd)
 		m.keys.AdvanceTo(c.Head) // the last changes may be compacted away
 		m.compactCopy(c.Compacted)
 	}
 	return nil
+}
+
+// copyGap skips to a revision before which the source's snapshot has no change, if the source has
+// skipped those revisions: they are not compacted, and not after gapsEnd, where its last gap ends.
+func (m *Machine) copyGap(to int64, c *logentry.Changes, gapsEnd int64) {
+	if c.Copied && m.format >= format.Gaps && to > max(m.Revision(), c.Compacted) && to <= gapsEnd {
+		m.keys.SkipTo(to)
+	}
 }
 
 // takeStaged removes the staged pieces, and returns their changes followed by last.

@@ -25,6 +25,7 @@ import (
 //	     11: the backup series and its progress (backup.go)
 //	     12: the shadow state (shadowstate.go)
 //	     13: the promotion, while following (shadowstate.go)
+//	     15: the skipped revisions, and whether a gap is due (gap.go)
 //	B  a version older than the compact revision and visible at it: sub, key-value; by key
 //	E  a change from the compact revision on: sub, key-value or tombstone; by revision
 //	   From format version 8, the signature (store/author.go) precedes the key-value of B and E.

@@ -13,9 +13,11 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/node/inspectpb"
 )
 
 const historyHelp = `List the changes to a key or range, oldest first, including deleted keys.
@@ -183,6 +185,7 @@ func (s *keyScan) watchEvents(from, to int64, handle func(*mvccpb.Event)) error 
 	}
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(context.Background()))
 	defer cancel()
+	ctx = metadata.AppendToOutgoingContext(ctx, inspectpb.MetadataCrossGaps, "true")
 	options := []clientv3.OpOption{clientv3.WithRev(from)}
 	if s.end != "" {
 		options = append(options, clientv3.WithRange(s.end))

@@ -77,8 +77,11 @@ func TestBackup_OfARealMember(t *testing.T) {
 				t.Errorf("from a bucket: %+v", r)
 			}
 		}
-		if r := restore("--from", dir, "--to-revision=7"); r.StartRevision != 7 || r.Entry == 0 {
-			t.Errorf("from a directory: %+v", r)
+		for keep, start := range map[string]int64{"true": 7, "false": 0} {
+			r := restore("--from", dir, "--to-revision=7", "--keep-revisions="+keep)
+			if r.StartRevision != start || r.Entry == 0 {
+				t.Errorf("from a directory: %+v", r)
+			}
 		}
 	})
 	t.Run("by time", func(t *testing.T) {
@@ -157,7 +160,7 @@ func restoresThree(t *testing.T, from string) {
 func beginsHistories(t *testing.T, bucket, dir string) {
 	before := listed(t, bucket)[0]
 	restored := vacant(t)
-	says(t, "restore --to-revision 4 --from", urlOf(bucket), "--data-dir", restored)
+	says(t, "restore --keep-revisions --to-revision 4 --from", urlOf(bucket), "--data-dir", restored)
 	second := runBackups(t, configFor(restored), bucket, 2, 4)
 	forced := configFor(dir)
 	forced.ForceNewCluster = true
@@ -165,7 +168,7 @@ func beginsHistories(t *testing.T, bucket, dir string) {
 	wiped := runBackups(t, configFor(t.TempDir()), bucket, 4, 1)
 	after := listed(t, bucket)[0]
 	if !slices.Contains(after.Successors, third.History) ||
-		wiped.Origin.Kind != originUnrelated || third.Origin.Kind != originSameLog {
+		wiped.Origin.Kind != originUnrelated || third.Origin.Kind != originSkipped {
 		t.Errorf("the origins are %v; %v; %v", second.Origin, third.Origin, wiped.Origin)
 	}
 	after.Successors = nil

@@ -110,11 +110,11 @@ func (r *bucketRestore) run(
 		}
 		printWarnings(b.stderr, r.seriesWarnings(series, start))
 		known := r.related.highestRevision()
-		if err := r.revisions.choose(time.Now(), known, r.restoration.DataDir); err != nil {
+		revisions, err := r.revisions.choose(time.Now(), known, r.restoration.DataDir)
+		if err != nil {
 			return err
 		}
-		r.restoration.RevisionBump = r.revisions.bump
-		r.restoration.StartRevision = r.revisions.start
+		r.restoration.Revisions = revisions
 		if target == (offline.RecoveryTarget{}) && r.branch == "" {
 			target.Index = newestPoint(series).Index
 		}
@@ -122,7 +122,7 @@ func (r *bucketRestore) run(
 			fmt.Fprintf(b.stderr, "To restore other members in parallel, use: %s\n",
 				r.sameStateFlags(series, target.Revision, target.Index))
 		}
-		err := r.restore(b, series, target, p)
+		err = r.restore(b, series, target, p)
 		if r.branch != "" {
 			return err // all objects were listed
 		}
@@ -179,7 +179,7 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	out := &strings.Builder{}
 	fmt.Fprintf(out, "%s holds member %x of cluster %x.\nIt has series %s up to %v.\n",
 		r.restoration.DataDir, uint64(result.Member), result.Cluster, series.History, reached)
-	r.revisions.printFirst(out, reached.Revision)
+	r.revisions.printFirst(out, reached.Revision, r.revisions.first(reached.Revision) == 0)
 	var start int64
 	if r.revisions.skips() {
 		start = result.Revision
@@ -188,10 +188,10 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	known := r.related.highestRevision()
 	if running := r.related.begunAt(r.revisions.start, series.History); running != "" {
 		warnings = append(warnings, fmt.Sprintf("the cluster of series %s has already begun at "+
-			"this revision. That is expected if this member belongs to it. Another cluster needs "+
-			"--start-revision auto, or it reuses revisions.", running))
+			"this revision. That is expected if this member belongs to it. Restore another cluster "+
+			"without --start-revision, or it reuses revisions.", running))
 	} else if r.revisions.skips() && result.Revision < known {
-		advice := "Watchers would silently miss events. Restore again with --start-revision auto."
+		advice := "Watchers would silently miss events. Restore again without a start revision or bump."
 		if running := r.related.begunAt(result.Revision, series.History); running != "" {
 			advice = fmt.Sprintf("That is expected if this member belongs to the running cluster "+
 				"of series %s: then just start it. In another cluster: %s", running, advice)
@@ -205,7 +205,7 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	return p.printRestored(out.String(), restoreResult{
 		DataDir: r.restoration.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
 		Member: fmt.Sprintf("%x", uint64(result.Member)),
-		Entry:  reached.Index, Revision: reached.Revision, StartRevision: result.Revision,
+		Entry:  reached.Index, Revision: reached.Revision, StartRevision: r.revisions.first(reached.Revision),
 		Series: series.History, SameStateFlags: strings.Fields(flags), Warnings: warnings,
 	})
 }

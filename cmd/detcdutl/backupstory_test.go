@@ -87,7 +87,7 @@ func runBackups(t *testing.T, c config.Member, bucket string, histories int, rev
 		all := listed(t, bucket)
 		if len(all) == histories {
 			l := all[histories-1]
-			if n := len(l.Spans); n > 0 && l.Spans[n-1].To.Revision == revision && len(l.EtcdFiles) > 0 &&
+			if n := len(l.Spans); n > 0 && l.Spans[n-1].To.Revision >= revision && len(l.EtcdFiles) > 0 &&
 				hasNoted(t, s, l.Spans[n-1].To.Entry) {
 				break
 			}
@@ -184,17 +184,28 @@ func clientOf(t *testing.T, endpoint, user string) *clientv3.Client {
 	return c
 }
 
-// hasK starts a member, and checks its revision and the value of k.
+// hasK starts a member, and checks the revision of its data and the value of k.
 func hasK(t *testing.T, dir string, revision int64, value string) {
 	t.Helper()
 	during(t, restarted(t, dir), func(ctx context.Context, c *clientv3.Client) error {
 		got, err := c.Get(ctx, "k")
-		if err == nil && (got.Header.Revision != revision || len(got.Kvs) != 1 ||
+		if err == nil && (!isAt(ctx, c, got.Header.Revision, revision) || len(got.Kvs) != 1 ||
 			string(got.Kvs[0].Value) != value) {
 			t.Errorf("it has %v, want k=%s at revision %d", got, value, revision)
 		}
 		return err
 	})
+}
+
+// isAt reports whether a cluster at revision head has the data of a revision: it is still there, or
+// has skipped the following ones.
+func isAt(ctx context.Context, c *clientv3.Client, head, revision int64) bool {
+	read := func(revision int64) error {
+		_, err := c.Get(ctx, "k", clientv3.WithRev(revision))
+		return err
+	}
+	return head == revision ||
+		read(revision) == nil && errors.Is(read(revision+1), rpctypes.ErrCompacted)
 }
 
 // hasWholeStory checks that a member has keys, their past, the lease and the users.
@@ -208,7 +219,7 @@ func hasWholeStory(t *testing.T, s *server.Server) {
 		t.Errorf("without a login: error %v", err)
 	}
 	all, err := root.Get(ctx, "", clientv3.WithPrefix())
-	if err != nil || all.Header.Revision != storyEnd || len(all.Kvs) != 3 ||
+	if err != nil || !isAt(ctx, root, all.Header.Revision, storyEnd) || len(all.Kvs) != 3 ||
 		string(all.Kvs[0].Value) != "7" || string(all.Kvs[1].Value) != large("l") {
 		t.Fatalf("it has %v, error %v", all, err)
 	}

@@ -121,7 +121,7 @@ func TestDamagedAlone_EachWayNamesTheOneThatSavesTheRest(t *testing.T) {
 		}
 		during(t, restarted(t, follow(t, command)), func(ctx context.Context, c *clientv3.Client) error {
 			got, err := c.Get(ctx, "k", clientv3.WithPrefix())
-			if err == nil && (got.Header.Revision != revision || got.Count != revision-1) {
+			if err == nil && (!isAt(ctx, c, got.Header.Revision, revision) || got.Count != revision-1) {
 				t.Errorf("%s: the new cluster has %d keys at revision %d, want revision %d", bad, got.Count, got.Header.Revision, revision)
 			}
 			if users, e := c.UserList(ctx); e != nil || (len(users.Users) == 1) != (bad == "bad") {

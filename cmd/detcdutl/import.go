@@ -69,6 +69,7 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 					return b.Change(imported)
 				}, b.TokenKey)
 			}
+			opts.KeepRevisions = true // no write is lost
 			result, err := offlinedir.RestoreBackup(opts)
 			if err != nil {
 				return err

@@ -121,7 +121,8 @@ func holds(t *testing.T, dir string, revision, compacted int64, names ...string)
 			}
 		}
 		hash, err := c.HashKV(ctx, c.Endpoints()[0], 0)
-		if err == nil && (!slices.Equal(has, names) || got.Header.Revision != revision || hash.CompactRevision != compacted) {
+		if err == nil && (!slices.Equal(has, names) || !isAt(ctx, c, got.Header.Revision, revision) ||
+			hash.CompactRevision != compacted) {
 			t.Errorf("it has %v at revision %d, compacted up to %d; want %v, %d, %d",
 				has, got.Header.Revision, hash.CompactRevision, names, revision, compacted)
 		}

@@ -36,15 +36,14 @@ Members in --keep-members become learners. Start them with empty data directorie
 
 Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
 		Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
+		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if err := revisions.check(c.ErrOrStderr(), c.Flags()); err != nil {
 				return err
 			}
-			if err := revisions.choose(time.Now(), 0, opts.DataDir); err != nil {
+			opts.Revisions, err = revisions.choose(time.Now(), 0, opts.DataDir)
+			if err != nil {
 				return err
 			}
-			opts.RevisionBump = revisions.bump
-			opts.StartRevision = revisions.start
 			result, err := offlinedir.Recover(opts)
 			if err != nil {
 				return err
@@ -84,7 +83,10 @@ func printRecovered(out io.Writer, opts *offlinedir.RecoverOptions, revisions *r
 	fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 		opts.DataDir, result.Cluster, uint64(result.Member))
 	fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d.\n", result.Revision, result.Index, result.Term)
-	revisions.printFirst(out, result.Revision)
+	revisions.printFirst(out, result.Revision, result.GapDue)
+	if result.HoldEnded {
+		fmt.Fprintf(out, "Warning: %s.\n", offline.HoldEndedWarning)
+	}
 	if n := result.Index - result.Committed; n > 0 {
 		fmt.Fprintf(out, "The last entries (%d) were not yet marked as committed. They were "+
 			"applied.\n", n)

@@ -86,7 +86,8 @@ func restoreWhatTheirBuildHad(t *testing.T, build, key string, buckets ...string
 			const peer = "http://127.0.0.1:32918" // the ids in the answers follow from it
 			dir := vacant(t)
 			says(t, "restore --from", urlOf(bucket), "--identity", key, "--data-dir", dir,
-				"--initial-cluster", "default="+peer, "--initial-advertise-peer-urls", peer)
+				"--initial-cluster", "default="+peer, "--initial-advertise-peer-urls", peer,
+				"--keep-revisions")
 			cleanUp(t, dir)
 			givesAnswers(t, dir, answers)
 		})

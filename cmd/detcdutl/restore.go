@@ -19,6 +19,7 @@ import (
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/backup/archive"
+	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
 )
 
@@ -48,7 +49,6 @@ entries. The result is a single-member cluster. Start it with the old member's f
 --data-dir, then add the other members. See docs/undo.md.
 
 ` + revisionHelp + `
-Give auto on the first machine only, and the flags that it prints on the others.
 Output formats: simple, json.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -68,12 +68,11 @@ Output formats: simple, json.`,
 			if err := revisions.check(c.ErrOrStderr(), c.Flags()); err != nil {
 				return err
 			}
-			if err := revisions.choose(time.Now(), 0, opts.From, opts.DataDir); err != nil {
+			var err error
+			opts.Revisions, err = revisions.choose(time.Now(), 0, opts.From, opts.DataDir)
+			if err != nil {
 				return err
 			}
-			opts.RevisionBump = revisions.bump
-			opts.StartRevision = revisions.start
-			var err error
 			if toTime != "" {
 				opts.To.Time, err = parseTime(toTime, c.ErrOrStderr())
 				if err != nil {
@@ -94,7 +93,10 @@ Output formats: simple, json.`,
 			fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 				opts.DataDir, result.Cluster, uint64(result.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", result.Revision, result.Index, result.Term, result.Before)
-			revisions.printFirst(out, result.Revision)
+			revisions.printFirst(out, result.Revision, result.GapDue)
+			if result.HoldEnded {
+				fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", offline.HoldEndedWarning)
+			}
 			return p.printRestored(out.String(), restoreResult{
 				DataDir: opts.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
 				Member: fmt.Sprintf("%x", uint64(result.Member)),
@@ -126,10 +128,11 @@ type restoreResult struct {
 	DataDir string `json:"dataDir"`
 	Cluster string `json:"cluster"`
 	Member  string `json:"member"`
-	// Entry and Revision are the restored point. StartRevision is the new cluster's first.
+	// Entry and Revision are the restored point. StartRevision is the new cluster's first, unless
+	// the cluster chooses that.
 	Entry         uint64 `json:"entry"`
 	Revision      int64  `json:"revision"`
-	StartRevision int64  `json:"startRevision"`
+	StartRevision int64  `json:"startRevision,omitempty"`
 	// Series and SameStateFlags are set only for a bucket.
 	Series         string   `json:"series,omitempty"`
 	SameStateFlags []string `json:"sameStateFlags,omitempty"`

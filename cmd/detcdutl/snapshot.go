@@ -61,8 +61,7 @@ func snapshotRestoreCommand(p *printer) *cobra.Command {
 Run the command once per member, with the same file, --initial-cluster and --initial-cluster-token,
 and the member's own --name and --initial-advertise-peer-urls. Start the members with these flags.
 
-` + revisionHelp + `
-Give auto on the first machine only, and the revision that it prints on the others.`,
+` + revisionHelp,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) != 1 {
 				return exitCodeError{exitBadArgs, errors.New("snapshot restore requires exactly one argument")}
@@ -78,15 +77,14 @@ Give auto on the first machine only, and the revision that it prints on the othe
 			if err != nil {
 				return err
 			}
+			opts.Revisions, err = revisions.choose(time.Now(), fileRevision(opts.Path), opts.DataDir)
+			if err != nil {
+				return err
+			}
 			if revisions.isAuto() {
-				if err := revisions.choose(time.Now(), fileRevision(opts.Path), opts.DataDir); err != nil {
-					return err
-				}
 				fmt.Fprintf(c.ErrOrStderr(), "To restore other members in parallel, use:%s\n",
 					revisions.sameState())
 			}
-			opts.RevisionBump = revisions.bump
-			opts.StartRevision = revisions.start
 			result, err := offlinedir.RestoreBackup(opts)
 			if err != nil {
 				return err

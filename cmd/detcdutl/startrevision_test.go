@@ -15,7 +15,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/core"
 )
+
+// luaRevisionLimit is the first number with more than the 14 digits that Lua prints.
+const luaRevisionLimit = 100_000_000_000_000
 
 // Each way to a new cluster follows each other, and each must end the watches of the one before.
 func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
@@ -73,7 +77,7 @@ func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
 	}
 	// Another machine has only the bucket.
 	mentions(t, says(t, early, "--data-dir", vacant(t), "--start-revision=auto"),
-		fmt.Sprint("begins at revision ", seen+usualBump))
+		fmt.Sprint("begins at revision ", seen+core.RevisionMargin))
 	mentions(t, says(t, early+" --bump-revision=1000000000 --mark-compacted --data-dir", vacant(t)),
 		"WARNING: revisions go backwards", "begins at revision 1000000002")
 	// Nor must one that repeats the flags of a cluster that was restored with a bump.
@@ -92,7 +96,7 @@ func TestStartRevision_NoSequenceReusesARevision(t *testing.T) {
 
 func TestStartRevision_RefusesBadInput(t *testing.T) {
 	for _, flags := range []string{"", "0", "-5", "1e15", "9007199254740992", "AUTO",
-		"auto --bump-revision=5 --mark-compacted"} {
+		"auto --bump-revision=5 --mark-compacted", "auto --keep-revisions"} {
 		_, err := run(strings.Fields("snapshot restore x --start-revision=" + flags)...)
 		if exitCode(err) != exitBadArgs || !strings.Contains(err.Error(), "--start-revision") {
 			t.Errorf("%q: the error is %v", flags, err)
@@ -109,14 +113,14 @@ func TestStartRevision_Auto(t *testing.T) {
 	}{
 		"the clock":                       {year(2027), 5, oneYear},
 		"the last year with 14 digits":    {year(2057), 5, 97_830_720_000_000},
-		"a restore just before":           {year(2027), oneYear, oneYear + usualBump},
-		"an unset clock":                  {year(1970), 5, 5 + usualBump},
+		"a restore just before":           {year(2027), oneYear, oneYear + core.RevisionMargin},
+		"an unset clock":                  {year(1970), 5, 5 + core.RevisionMargin},
 		"a clock that gives 15 digits":    {year(2058), 5, 0},
-		"restored by the Unix time":       {year(2027), unixClock - 5*usualBump, unixClock},
+		"restored by the Unix time":       {year(2027), unixClock - 5*core.RevisionMargin, unixClock},
 		"a clock that gives more than 53": {year(2300), unixClock, 0},
 	} {
 		r := &revisionFlags{startFlag: "auto"}
-		err := r.choose(c.now, c.known)
+		_, err := r.choose(c.now, c.known)
 		if (err != nil) != (c.want == 0) || err == nil && r.start != c.want {
 			t.Errorf("%s: revision %d and error %v, want %d", name, r.start, err, c.want)
 		}
@@ -125,4 +129,43 @@ func TestStartRevision_Auto(t *testing.T) {
 			t.Errorf("%s: Lua prints revision %d as %s", name, r.start+1, asInLua)
 		}
 	}
+}
+
+// The cluster skips revisions twice, and its WAL and its backup series have both gaps.
+func TestGap_PointInTimeRecoveryCrossesIt(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	bucket, dir := t.TempDir(), t.TempDir()
+	config := configFor(dir)
+	write := func(value string) (revision int64) {
+		during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
+			put, err := c.Put(ctx, "k", value)
+			if err == nil {
+				revision = put.Header.Revision
+			}
+			if err == nil && config.BackupTo != "" {
+				awaitUploaded(t, bucket, revision)
+			}
+			return err
+		})
+		return revision
+	}
+	write("old")
+	says(t, "recover --data-dir", dir)
+	recovered := write("recovered")
+	config.ForceNewCluster = true
+	config.BackupTo = urlOf(bucket)
+	forced := write("forced")
+	mentions(t, says(t, "wal dump --data-dir", dir), fmt.Sprint("skip to revision ", forced-1))
+	says(t, "backup verify", urlOf(bucket))
+	for revision, value := range map[int64]string{2: "old", recovered - 1: "old",
+		recovered: "recovered", forced: "forced"} {
+		made := vacant(t)
+		says(t, "restore --from", dir, "--data-dir", made, fmt.Sprint("--to-revision=", revision))
+		hasK(t, made, revision, value)
+	}
+	mentions(t, refuses(t, "restore --to-revision=3 --from", dir, "--data-dir", vacant(t)),
+		fmt.Sprint("Use --to-revision ", recovered-1))
+	made := vacant(t)
+	says(t, "restore --from", urlOf(bucket), "--data-dir", made)
+	hasK(t, made, forced, "forced")
 }

@@ -88,6 +88,7 @@ type walDump struct {
 const (
 	typeMember = "member"
 	typeRaise  = "raise"
+	typeGap    = "gap"
 	typeBackup = "backup"
 	typeFollow = "follow"
 	typeEmpty  = "empty"
@@ -95,7 +96,8 @@ const (
 
 // allTypes returns the valid values of --type.
 func allTypes() []string {
-	all := []string{typeMember, typeRaise, typeBackup, typeFollow, typeEmpty, "header", "snapshot", "hardstate", "start", "settled"}
+	all := []string{typeMember, typeRaise, typeGap, typeBackup, typeFollow, typeEmpty,
+		"header", "snapshot", "hardstate", "start", "settled"}
 	fields := (&pb.InternalRaftRequest{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
 		if f := fields.Get(i); f.Message() != nil && f.Name() != "header" {
@@ -187,6 +189,14 @@ func (d *walDump) visitRecord(r wal.Record) error {
 	case e.Change != nil:
 		rec.Type = typeMember
 		return d.printNonKeyEntry(&rec, changeText(e.Change))
+	}
+	if e.Gap != (logentry.Gap{}) {
+		rec.Type = typeGap
+		text := fmt.Sprintf("skip to revision %d, if at revision %d", e.Gap.Next, e.Gap.Last)
+		if err := d.printNonKeyEntry(&rec, text); err != nil {
+			return err
+		}
+		rec.Text = ""
 	}
 	return d.printRequests(&rec, e)
 }

@@ -136,8 +136,8 @@ func furnish(t testing.TB, m *member) login {
 }
 
 // inventory is all that a member stores, as text.
-func inventory(ctx context.Context, c *clientv3.Client, m *member) (text string, err error) {
-	hash, err := c.HashKV(ctx, m.client, 0)
+func inventory(ctx context.Context, c *clientv3.Client, m *member, at int64) (string, error) {
+	hash, err := c.HashKV(ctx, m.client, at)
 	if err != nil {
 		return "", err
 	}
@@ -180,10 +180,16 @@ func inventory(ctx context.Context, c *clientv3.Client, m *member) (text string,
 	return b.String(), nil
 }
 
-func inventoryOf(t testing.TB, m *member) (text string) {
+func inventoryOf(t testing.TB, m *member) string {
+	t.Helper()
+	return inventoryAt(t, m, 0)
+}
+
+// inventoryAt is inventoryOf up to a revision, for a cluster that has skipped the later ones.
+func inventoryAt(t testing.TB, m *member, revision int64) (text string) {
 	t.Helper()
 	eventually(t, m.name+" tells what it stores", func() (err error) {
-		text, err = inventory(t.Context(), newClient(t, m), m)
+		text, err = inventory(t.Context(), newClient(t, m), m, revision)
 		return err
 	})
 	return text
@@ -236,7 +242,8 @@ func TestBackup_ThroughStockEtcdAndBack(t *testing.T) {
 	runs(t, stockUtl(t), "snapshot", "restore", file, "--data-dir", stock.dir, "--name", stock.name, "--initial-cluster", stock.name+"=http://"+stock.peer,
 		"--initial-cluster-token", "e2e", "--initial-advertise-peer-urls", "http://"+stock.peer)
 	bare := newCluster(t, 1)
-	bare.restored(filepath.Join(stock.dir, "member", "snap", "db"), root, "--skip-hash-check")
+	bare.restored(filepath.Join(stock.dir, "member", "snap", "db"), root,
+		"--skip-hash-check", "--keep-revisions")
 	if got := inventoryOf(t, bare.members[0]); got != want {
 		t.Errorf("etcd's database is restored as\n%s\nand there was\n%s", got, want)
 	}
@@ -252,7 +259,7 @@ func TestBackup_ThroughStockEtcdAndBack(t *testing.T) {
 	stock.saveTo(filepath.Join(filepath.Dir(ourEtcdctl(t)), "detcdctl"), file)
 
 	again := newCluster(t, 3)
-	again.restored(file, root)
+	again.restored(file, root, "--keep-revisions")
 	for _, m := range again.members {
 		if got := inventoryOf(t, m); got != want {
 			t.Errorf("%s of the restored cluster has\n%s\nand there was\n%s", m.name, got, want)

@@ -48,7 +48,7 @@ func TestBucket_TakesAStoreLargerThanMemory(t *testing.T) {
 	revision, hash := end("the member that is written to")
 
 	runsWithin(t, limit, most, utl, "backup", "verify", b.url)
-	runsWithin(t, limit, most, utl, b.restoring(c, m)...)
+	runsWithin(t, limit, most, utl, append(b.restoring(c, m), "--keep-revisions")...)
 	files := func() int { return strings.Count(runs(t, utl, "backup", "list", b.url), "/etcd/") }
 	before := files()
 	m.start()

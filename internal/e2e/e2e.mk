@@ -23,7 +23,7 @@ KUBE_PACKAGE := kubernetes-server=1.34.3
 # The megabytes of data in etcd when the API server migrates from it.
 KUBE_MB ?= 50
 
-kube-test: ## test undo and migration under a real kube-apiserver (KUBE_BIN=DIR, KUBE_MB=1000)
+kube-test: ## test undo, restore and migration under a real kube-apiserver (KUBE_BIN=DIR, KUBE_MB=1000)
 	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" -a -x "$(KUBE_BIN)/kube-scheduler" || { \
 		echo "$(KUBE_BIN) lacks kube-apiserver, kube-controller-manager or kube-scheduler. Name their directory with KUBE_BIN=DIR, or get them:"; \
 		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2

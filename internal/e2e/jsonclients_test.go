@@ -37,11 +37,16 @@ func TestJSONClients_WorkAsWithStockEtcd(t *testing.T) {
 	}
 }
 
-func runLua(t *testing.T, program string, m *member) {
+func needLua(t *testing.T) {
 	t.Helper()
 	if err := exec.Command("luajit", "-e", `require("cjson")`).Run(); err != nil {
 		t.Skipf("needs LuaJIT with cjson (Debian: luajit, lua-cjson): %v", err)
 	}
+}
+
+func runLua(t *testing.T, program string, m *member) {
+	t.Helper()
+	needLua(t)
 	host, port, err := net.SplitHostPort(m.client)
 	noError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())

@@ -24,6 +24,7 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	from := startCluster(t, 1).members[0]
 	from.login = furnish(t, from)
 	want, file := inventoryOf(t, from), hosted{member: from}.backup()
+	saved := headRevision(t, &cluster{members: []*member{from}})
 	c := newCluster(t, 5)
 	for i, m := range c.members {
 		args := append([]string{"snapshot", "restore", file}, c.identity(m)...)
@@ -45,7 +46,7 @@ func TestTakeover_OfARestoredCluster(t *testing.T) {
 	}
 	c.awaitServing()
 	for _, m := range c.members {
-		if got := inventoryOf(t, m); got != want {
+		if got := inventoryAt(t, m, saved); got != want {
 			t.Errorf("%s has\n%s\nwant\n%s", m.name, got, want)
 		}
 	}

@@ -89,7 +89,7 @@ func TestTakeover_TheEndOfTheLogHasTheEffectThatItHad(t *testing.T) {
 				file := filepath.Join(t.TempDir(), "snapshot")
 				m.saveTo(ourEtcdctl(t), file)
 				next = newCluster(t, 1)
-				next.restored(file, m.login)
+				next.restored(file, m.login, "--keep-revisions")
 			}
 			m = next.members[0]
 			if got := keys(); got != want {

@@ -102,7 +102,7 @@ func (r *replay) run() *linearizability.Violation {
 		if n == len(log) {
 			return nil
 		}
-		_, _ = state.Apply(log[n].Request) // a failed request changes nothing
+		_, _ = log[n].Apply(state) // a failed request changes nothing
 	}
 }
 

@@ -18,7 +18,7 @@ func (s *State) HashKV(r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
 	switch {
 	case revision > s.revision:
 		return nil, rpctypes.ErrGRPCFutureRev
-	case revision > 0 && revision < s.compacted:
+	case revision > 0 && s.unreadable(revision):
 		return nil, rpctypes.ErrGRPCCompacted
 	case revision <= 0: // netio/apiserver/DESIGN.md: etcd hashes nothing for a negative revision
 		revision = s.revision

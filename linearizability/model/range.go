@@ -22,7 +22,7 @@ func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, er
 	switch {
 	case r.GetRevision() > newest:
 		return nil, rpctypes.ErrGRPCFutureRev
-	case r.GetRevision() > 0 && r.GetRevision() < s.compacted:
+	case r.GetRevision() > 0 && s.unreadable(r.GetRevision()):
 		return nil, rpctypes.ErrGRPCCompacted
 	}
 	versions := s.current

@@ -52,6 +52,8 @@ type State struct {
 	compacted int64
 	// compactions are the revisions of all compactions, in order. It is only appended to.
 	compactions []int64
+	// gaps are the skipped revisions. It is only appended to.
+	gaps []gap
 	// current holds the live keys in key order, including a running transaction's writes.
 	current []*version
 	// history holds every version and deletion, oldest first. It is append-only: compaction rejects
@@ -74,6 +76,7 @@ func (s *State) Clone() *State {
 		revision:    s.revision,
 		compacted:   s.compacted,
 		compactions: slices.Clip(s.compactions),
+		gaps:        slices.Clip(s.gaps),
 		current:     slices.Clone(s.current),
 		history:     slices.Clip(s.history),
 		leases:      maps.Clone(s.leases),
@@ -89,6 +92,22 @@ func (s *State) Revision() int64 { return s.revision }
 // SkipTo advances the revision, if that is newer, to account for writes that the model does not
 // see. Keys that those writes do not touch stay correct.
 func (s *State) SkipTo(revision int64) { s.revision = max(s.revision, revision) }
+
+// gap is the revisions between two others.
+type gap struct{ after, before int64 }
+
+// AddGap advances to a revision, as a restored cluster does. Reads of those in between are refused.
+func (s *State) AddGap(revision int64) {
+	s.gaps = append(s.gaps, gap{s.revision, revision})
+	s.revision = revision
+}
+
+// unreadable reports whether a revision is compacted or skipped.
+func (s *State) unreadable(revision int64) bool {
+	return revision < s.compacted || slices.ContainsFunc(s.gaps, func(g gap) bool {
+		return g.after < revision && revision < g.before
+	})
+}
 
 // CompactRevision is the revision of the last compaction, or -1 before the
 // first: reads below it are refused.

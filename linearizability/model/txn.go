@@ -87,7 +87,7 @@ func (s *State) checkRange(r *pb.RangeRequest) error {
 		return nil
 	case r.GetRevision() > s.revision:
 		return rpctypes.ErrGRPCFutureRev
-	case r.GetRevision() < s.compacted:
+	case s.unreadable(r.GetRevision()):
 		return rpctypes.ErrGRPCCompacted
 	}
 	return nil

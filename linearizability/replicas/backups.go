@@ -28,7 +28,7 @@ func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizabi
 	state := model.New()
 	for _, b := range backups {
 		for len(log) > 0 && log[0].Index <= b.Index {
-			_, _ = state.Apply(log[0].Request) // a failed request changes nothing
+			_, _ = log[0].Apply(state) // a failed request changes nothing
 			log = log[1:]
 		}
 		want := Backup{Client: b.Client, Index: b.Index, Revision: state.Revision(), CompactRevision: state.CompactRevision(), Leases: state.Leases(), Alarms: len(state.Alarms())}

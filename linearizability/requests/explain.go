@@ -95,7 +95,7 @@ func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
 	state := model.New()
 	for pos := range w.log {
 		a := &w.log[pos]
-		_, _ = state.Apply(a.Request) // a failed request creates no revision
+		_, _ = a.Apply(state) // a failed request creates no revision
 		if state.Revision() >= revision {
 			if i, known := w.claimed[logPosition{a.Index, a.Position}]; known {
 				return a, i
@@ -113,7 +113,7 @@ func (w *witness) stateAfter(index uint64) *model.State {
 		if a.Index > index {
 			break
 		}
-		_, _ = state.Apply(a.Request) // a failed request changes nothing
+		_, _ = a.Apply(state) // a failed request changes nothing
 	}
 	return state
 }

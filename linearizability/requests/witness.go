@@ -152,11 +152,11 @@ func (w *witness) replay() *linearizability.Violation {
 		}
 		i, claimed := w.claimed[logPosition{a.Index, a.Position}]
 		if !claimed {
-			_, _ = w.state.Apply(a.Request) // no client received the result
+			_, _ = a.Apply(w.state) // no client received the result
 			continue
 		}
 		// Use the client's identity, not the one in the log.
-		response, err := w.state.ApplyFor(w.history[i].Caller, a.Request)
+		response, err := a.ApplyFor(w.history[i].Caller, w.state)
 		found++
 		if want := wrapRequest(w.history[i].Request); !sameRequest(want, a.Request) {
 			return linearizability.NewViolation("linearizability", []int{i}, "entry %d.%d of the log differs from the request of op %d: %s\n%s", a.Index, a.Position, i,

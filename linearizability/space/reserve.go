@@ -141,7 +141,7 @@ func checkRejections(t *linearizability.CommittedLog, h linearizability.History)
 			}
 		}
 		if n < len(t.Log()) {
-			_, _ = state.Apply(t.Log()[n].Request)
+			_, _ = t.Log()[n].Apply(state)
 		}
 	}
 	return nil

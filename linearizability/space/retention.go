@@ -55,7 +55,7 @@ func (h *Retention) checkRetained(t *linearizability.CommittedLog) *linearizabil
 // compactableRevision returns the highest allowed compact revision at a time, if states up to age
 // old must stay readable.
 func (h *Retention) compactableRevision(t *linearizability.CommittedLog, now, age int64) int64 {
-	return t.RevisionByTime(now-age) - h.Revisions
+	return t.RevisionBefore(t.RevisionByTime(now-age), h.Revisions)
 }
 
 // checkCompactedInTime checks each second of each tenure, once the leader has had time to learn its

@@ -4,7 +4,7 @@ import (
 	"github.com/detcd/detcd/linearizability"
 )
 
-// checkCancelReason checks that the server cancels a watch only after a compaction to
+// checkCancelReason checks that the server cancels a watch only after a compaction or gap to
 // compact_revision, with an older revision still undelivered. Any other cancellation must be
 // requested, reject the create request, or be due to permissions or a cause in Record.ReadFailed.
 // checkIdleNotCanceled detects a canceled watch that had delivered everything in its range.
@@ -27,6 +27,9 @@ func checkCancelReason(w *parsedWatch) *linearizability.Violation {
 	next := w.NextRevision()
 	if next >= m.compactRevision {
 		return w.violation("compacted", "it was canceled at %s for compact_revision %d, but its next revision is %d", linearizability.FormatTime(m.stamp), m.compactRevision, next)
+	}
+	if w.endsAtGap(m) {
+		return nil
 	}
 	for _, c := range w.committedLog.Compactions() {
 		if c.Revision == m.compactRevision &&

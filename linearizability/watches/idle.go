@@ -15,6 +15,9 @@ func checkIdleNotCanceled(w *parsedWatch) *linearizability.Violation {
 	if m.compactRevision == 0 || w.Request.GetStartRevision() != 0 && w.Request.GetStartRevision() <= w.responses[0].revision {
 		return nil
 	}
+	if w.followsGap(m) {
+		return nil
+	}
 	next, newest := w.NextRevision(), w.committedLog.RevisionByStamp(m.stamp)
 	for _, e := range w.committedLog.EventsSince(next) {
 		if revisionOf(e) > newest {

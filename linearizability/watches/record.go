@@ -79,7 +79,8 @@ func Check(t *linearizability.CommittedLog, watches []*Record) *linearizability.
 			return v
 		}
 		for _, check := range []func(*parsedWatch) *linearizability.Violation{
-			checkResume, checkStartRevision, checkOrdered, checkUnique, checkEventsMatch, checkPrevKV, checkBookmarks, checkAtomic, checkNoneMissed, checkCancelReason, checkIdleNotCanceled} {
+			checkResume, checkStartRevision, checkOrdered, checkUnique, checkEventsMatch, checkPrevKV, checkBookmarks, checkAtomic, checkNoneMissed, checkCancelReason, checkIdleNotCanceled,
+			checkNoGapCrossed} {
 			if v := check(parsed); v != nil {
 				return v
 			}

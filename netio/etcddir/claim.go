@@ -95,6 +95,12 @@ func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 		}
 		return d.State(b.Change, b.TokenKey)
 	}
+	if etcd.Restored {
+		etcd.Bumped, err = d.bumped()
+		if err != nil {
+			return nil, err
+		}
+	}
 	etcd.Identity.InitialMembers, err = d.Members()
 	if err != nil {
 		return nil, err
@@ -108,6 +114,16 @@ func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 	}
 	etcd.WALDir, err = separateWALDir(filepath.Join(dataDir, "member"), d.walDir)
 	return etcd, err
+}
+
+// bumped reports whether the database ends with the revision bump of a restore.
+func (d *Dir) bumped() (bool, error) {
+	state, err := d.database.Metadata()
+	if err != nil || state.Compacted != state.Revision {
+		return false, err
+	}
+	revision, err := d.database.BumpedRevision()
+	return revision == state.Revision, err
 }
 
 // separateWALDir returns the absolute path of the WAL directory, or "" if it is member/wal.

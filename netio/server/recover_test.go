@@ -61,7 +61,7 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 	}
 	s = start(t, c)
 	got, err := dial(t, s).Get(bounded(t), "last")
-	if err != nil || len(got.Kvs) != 1 || got.Header.ClusterId != done.Cluster || got.Header.Revision != last.Header.Revision {
+	if err != nil || len(got.Kvs) != 1 || got.Header.ClusterId != done.Cluster || got.Header.Revision <= last.Header.Revision {
 		t.Errorf("after it: %v, error %v", got, err)
 	}
 	stop(t, s)

@@ -68,9 +68,7 @@ type Restoration struct {
 	Identity Identity
 	// State builds the state machine.
 	State func(offline.RestoreHooks) (*statemachine.Machine, error)
-	// RevisionBump and StartRevision are offline.NewCluster's.
-	RevisionBump  uint64
-	StartRevision int64
+	offline.Revisions
 	// SegmentBytes and Limits are core.Config's.
 	SegmentBytes int64
 	Limits       core.Limits
@@ -84,12 +82,12 @@ func Restore(m FileSystem, dir *datadir.Dir, opts Restoration) (revision int64, 
 	}
 	ident := opts.Identity
 	cluster := offline.NewCluster{ID: ident.Cluster, Members: ident.InitialMembers,
-		RevisionBump:  opts.RevisionBump,
-		StartRevision: opts.StartRevision}
+		Revisions: opts.Revisions}
 	config := core.Config{ID: ident.Self, ClusterID: ident.Cluster, SegmentBytes: opts.SegmentBytes, Limits: opts.Limits}
 	err = offline.WriteInitialData(config, portsOf(m, dir), func(o store.External) (*statemachine.Machine, error) {
 		state, err := opts.State(cluster.RestoreHooks(o))
 		if err == nil {
+			opts.ScheduleGap(state)
 			revision = state.Revision()
 		}
 		return state, err

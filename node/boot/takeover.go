@@ -31,6 +31,8 @@ type Etcd struct {
 	Restoration
 	// Restored is set if the directory comes from a restore, and has no later entry.
 	Restored bool
+	// Bumped is set if that restore has bumped the revision.
+	Bumped bool
 	// WALDir is the absolute path of its WAL directory, or empty for member/wal.
 	WALDir string
 	Close  func() error
@@ -78,6 +80,8 @@ func (s *Start) takeOver(refusal error) (err error) {
 	// The alarm may be in the WAL only, so it is not known before the state is built.
 	frozen := false
 	opts := etcd.Restoration
+	// Only a restore or a forced start loses writes. A replaced binary keeps the revisions.
+	opts.KeepRevisions = etcd.Bumped || !etcd.Restored && !s.ForceNewCluster
 	opts.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 		state, err := etcd.State(b)
 		frozen = err == nil && state.Corrupt(0)

@@ -6,6 +6,7 @@ import (
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
+	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
 
@@ -39,12 +40,14 @@ func (m Machine) Phase() logentry.Phase                       { return m.machine
 
 func (m Machine) Lease(id int64) (logentry.Lease, bool) { return m.machine.Lease(id) }
 
-// Compaction and value storage.
+// Compaction, skipped revisions and value storage.
 
-func (m Machine) CompactRevision() int64 { return m.machine.CompactRevision() }
-func (m Machine) Compacting() bool       { return m.machine.Compacting() }
-func (m Machine) ExternalValues() int64  { return m.machine.ExternalValues() }
-func (m Machine) ValuesInFiles() int64   { return m.machine.ValuesInFiles() }
+func (m Machine) CompactRevision() int64      { return m.machine.CompactRevision() }
+func (m Machine) Gaps() mvcc.Gaps             { return m.machine.Gaps() }
+func (m Machine) DueGap() statemachine.DueGap { return m.machine.DueGap() }
+func (m Machine) Compacting() bool            { return m.machine.Compacting() }
+func (m Machine) ExternalValues() int64       { return m.machine.ExternalValues() }
+func (m Machine) ValuesInFiles() int64        { return m.machine.ValuesInFiles() }
 
 // Memory is statemachine.Machine.Memory.
 func (m Machine) Memory() int64 { return m.machine.Memory() }

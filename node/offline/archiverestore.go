@@ -261,6 +261,9 @@ func (r *backupReplay) point() archive.Point {
 
 // checkServed rejects a target at which a shadow had no client-visible state.
 func (r *backupReplay) checkServed(target RecoveryTarget) error {
+	if err := checkNotSkipped(r.machine, target); err != nil {
+		return err
+	}
 	switch f := r.machine.Following(); {
 	case f.Phase == logentry.Copying:
 		return fmt.Errorf("at %v the cluster was a shadow that had not finished copying its "+

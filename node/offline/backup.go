@@ -20,21 +20,7 @@ import (
 type NewCluster struct {
 	ID      uint64
 	Members []core.Peer
-	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
-	// Clients that saw revisions newer than the backup then resynchronize.
-	RevisionBump uint64
-	// StartRevision, unless 0, is the first revision, and all earlier ones are compacted. It must
-	// exceed the restored revision. With RevisionBump, the higher result applies instead.
-	StartRevision int64
-}
-
-// revisionsToSkip applies RevisionBump and StartRevision to a restored revision.
-func revisionsToSkip(restored, bump, start int64) (int64, error) {
-	if bump == 0 && start != 0 && start <= restored {
-		return 0, fmt.Errorf("--start-revision %d does not exceed the restored revision %d: use "+
-			"auto, or the revision that the first member's restore has printed", start, restored)
-	}
-	return max(bump, start-restored), nil
+	Revisions
 }
 
 // RestoreHooks holds the hooks that turn a restored state into a new cluster's initial state.
@@ -83,10 +69,6 @@ func (c *NewCluster) RestoreHooks(outside store.External) RestoreHooks {
 			return err
 		},
 	}
-}
-
-func (c *NewCluster) skip(restored int64) (int64, error) {
-	return revisionsToSkip(restored, int64(c.RevisionBump), c.StartRevision)
 }
 
 func (c *NewCluster) tokenKey(v *statemachine.View) string {

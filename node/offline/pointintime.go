@@ -243,7 +243,7 @@ func replayFromSnapshotTo(re *replayer, start snapshot.Info, newest wal.LogEnd, 
 		if reached() {
 			return errTargetReached
 		}
-		return nil
+		return checkNotSkipped(machine, target)
 	})
 	if errors.Is(err, errTargetReached) {
 		return r, nil

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
@@ -40,6 +41,17 @@ type DataSummary struct {
 	Members                []logentry.MemberInfo
 	// Dropped lists the lost values that the new cluster omits; see NewClusterOptions.DropLost.
 	Dropped statemachine.Loss
+	// GapDue reports that the new cluster skips revisions when it starts. HoldEnded reports that
+	// this has raised a format version that was held for a rollback.
+	GapDue, HoldEnded bool
+}
+
+// HoldEndedWarning is shown for DataSummary.HoldEnded.
+const HoldEndedWarning = "the data format was held for a rollback, but skipping revisions has " +
+	"raised it. To return to the previous release, restore a snapshot file with its detcdutl"
+
+func holdsOlderFormat(m *statemachine.Machine) bool {
+	return m.Downgrade().Enabled && m.Format() < format.Gaps
 }
 
 // replayedMember is a member's WAL, and the state replayed from it.
@@ -111,11 +123,11 @@ var (
 
 // ForceNewCluster forces a new cluster in place: it makes a stopped member the sole member. The
 // member id, cluster id and Raft log are kept. Appended entries remove the other members, so one
-// that returns learns that it was removed. ForceNewCluster uses the disks and logger of ports.
+// that returns learns that it was removed, and skip revisions. That holds for a sole member too, as
+// its data may be an old copy. ForceNewCluster uses the disks, wall clock and logger of ports.
 //
-// The WAL stays as it is, and changed is false, if the disks are empty, or the member is already
-// alone and has no continuous backup. Since data format 13, a member with data begins a new
-// cluster history.
+// The WAL stays as it is, and changed is false, if there is nothing to append, as with empty disks.
+// Since data format 13, a member with data begins a new cluster history.
 func ForceNewCluster(
 	config core.Config, ports node.Ports,
 ) (remains DataSummary, changed bool, err error) {
@@ -138,12 +150,17 @@ func ForceNewCluster(
 	if r.recovered.Empty {
 		return remains, false, r.pendingWAL.Close()
 	}
-	if len(changes) == 0 && !r.hasUncommittedConfChange(remains.Committed) && !hasBackups {
+	_, restored := membership.BaseOf(r.recovered)
+	gap := r.forcedGap(restored, ports.WallClock)
+	remains.GapDue = gap != logentry.Gap{}
+	remains.HoldEnded = remains.GapDue && holdsOlderFormat(r.machine)
+	if len(changes) == 0 && !r.hasUncommittedConfChange(remains.Committed) && !hasBackups &&
+		!remains.GapDue {
 		// An earlier attempt may have crashed before it recorded the new history.
 		err := beginHistory(&config, ports, r.machine.Format())
 		return remains, false, errors.Join(err, r.pendingWAL.Close())
 	}
-	if _, restored := membership.BaseOf(r.recovered); restored {
+	if restored {
 		// A restored state is in the oldest format, but gets a history, as at a bootstrap. Do this
 		// first: once the WAL has grown, a retry cannot detect the restore.
 		if err := beginHistory(&config, ports, format.Admission); err != nil {
@@ -157,13 +174,28 @@ func ForceNewCluster(
 	if err != nil {
 		return remains, false, fmt.Errorf("open the WAL: %w", err)
 	}
-	batch := r.applyMemberChanges(uint64(config.ID), changes)
+	batch := r.applyMemberChanges(uint64(config.ID), changes, gap)
 	markForcedNewCluster.Hit()
 	markUncommittedTailKept.HitIf(remains.Index > remains.Committed)
 	if err := writeAndCloseWAL(log, batch, ports.SnapshotDisk); err != nil {
 		return remains, true, err
 	}
 	return remains, true, beginHistory(&config, ports, r.machine.Format())
+}
+
+// forcedGap returns the revisions that a forced start skips, if any. A shadow has its source's, and
+// for restored data that has never run, the restore has decided.
+func (r *replayedMember) forcedGap(restored bool, clock port.WallClock) logentry.Gap {
+	due := r.machine.DueGap()
+	if r.config.KnownFormat < format.Gaps || r.machine.Following().Phase.Follows() ||
+		restored && !due.Due {
+		return logentry.Gap{}
+	}
+	var now time.Time
+	if clock != nil {
+		now = clock.Date()
+	}
+	return core.GapAfter(now, r.machine.Revision(), due.Known)
 }
 
 // beginHistory starts a new cluster history, because the other members may continue the old one.
@@ -220,8 +252,10 @@ func (r *replayedMember) singleMemberChanges(
 // applyMemberChanges encodes changes as entries, and applies them. They are self's proposals, in
 // its new incarnation and a new term, and they commit the whole WAL. The last entries end the
 // removed members' departures (statemachine.DepartureDone), so that their messages are never
-// accepted: they may still form a quorum.
-func (r *replayedMember) applyMemberChanges(self uint64, changes []logentry.MemberChange) wal.Batch {
+// accepted: they may still form a quorum. The gap, unless it is zero, follows them.
+func (r *replayedMember) applyMemberChanges(
+	self uint64, changes []logentry.MemberChange, gap logentry.Gap,
+) wal.Batch {
 	last, term := r.machine.Applied()
 	term = max(term, r.recovered.HardState.GetTerm()) + termGap
 	version := r.machine.Format()
@@ -259,6 +293,17 @@ func (r *replayedMember) applyMemberChanges(self uint64, changes []logentry.Memb
 		farewell := logentry.NewBatch(next(), []*pb.InternalRaftRequest{statemachine.DepartureDone(m.ID)})
 		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: farewell.Encode(version)})
 	}
+	if gap != (logentry.Gap{}) {
+		if version < format.Gaps {
+			version = format.Gaps
+			raise := logentry.Proposal{Origin: next(), Raise: version}
+			write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: raise.Encode(version)})
+		}
+		noOp := &pb.InternalRaftRequest{DowngradeVersionTest: &pb.DowngradeVersionTestRequest{}}
+		skip := logentry.NewBatch(next(), []*pb.InternalRaftRequest{noOp})
+		skip.Gap = gap
+		write(&raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Data: skip.Encode(version)})
+	}
 	if members := r.machine.Members(); len(members) != 1 || !members[0].Votes() {
 		panic(fmt.Sprintf("node: member %x should be the sole voter after %d changes, but the members are %v", self, len(changes), members))
 	}
@@ -290,10 +335,7 @@ type NewClusterOptions struct {
 	// Keep lists other members, by name or hexadecimal id, that stay in the new cluster as learners
 	// without data.
 	Keep []string
-	// RevisionBump, unless 0, is added to the revision, and all earlier revisions are compacted.
-	RevisionBump int64
-	// StartRevision is as in NewCluster.
-	StartRevision int64
+	Revisions
 	// DropLost discards lost values, as statemachine.Machine.DropLostValues describes. Otherwise
 	// they cause a LostError.
 	DropLost bool
@@ -363,10 +405,14 @@ func (r *DataSummary) writeNewCluster(config core.Config, state *replay, term, i
 		return err
 	}
 	machine := state.machine
-	skip, err := revisionsToSkip(machine.Revision(), opts.RevisionBump, opts.StartRevision)
+	skip, err := opts.skip(machine.Revision())
 	if err != nil {
 		return err
 	}
+	held := holdsOlderFormat(machine)
+	opts.ScheduleGap(machine) // first, as it may raise the format version
+	r.GapDue = machine.DueGap().Due
+	r.HoldEnded = held && r.GapDue
 	for i := range members[1:] { // the kept members restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}

@@ -18,7 +18,7 @@ import (
 //   - By time: first when the member has run for History.Time, and then once per History.Time, or
 //     once per hour if that is shorter. The member samples its revision ten times per interval,
 //     and compacts to the newest sample that is at least History.Time old.
-//   - By revisions: every five minutes.
+//   - By revisions: every five minutes. Skipped revisions do not count.
 //
 // Every member samples, so that a new leader knows the age of its revisions. Errors are on the safe
 // side: more history is kept if a member lags, or if its clock stood still in a suspended machine.
@@ -60,7 +60,8 @@ func (c *AutoCompactor) Tick(now port.Instant) {
 		c.compactByTime(now, h.Time)
 	case h.Revisions > 0 && now.Sub(c.intervalStart) >= c.env.Config().Limits.CompactionCheck:
 		c.intervalStart = now
-		c.compact(c.env.Machine().Revision()-h.Revisions, func() {})
+		m := c.env.Machine()
+		c.compact(m.Gaps().Rewind(m.Revision(), h.Revisions), func() {})
 	}
 }
 

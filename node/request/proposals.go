@@ -3,6 +3,7 @@ package request
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -401,6 +402,9 @@ func (p *Proposals) encodeBatch(b *proposalBatch) {
 			requests[i] = b.Requests()[i].Payload.restoredRequest()
 		}
 		e = p.newProposal(o, b, requests)
+		if g := p.env.Machine().DueGap(); g.Due {
+			e.Gap = core.GapAfter(time.UnixMilli(e.UnixMs), p.env.Machine().Revision(), g.Known)
+		}
 	}
 	b.Seal()
 	b.State = batchState{proposal: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}

@@ -225,6 +225,6 @@ func (c *copier) next() {
 	}
 	changes.Copied = !c.asEvents
 	changes.Compacted = c.Compacted
-	c.propose(&logentry.Follow{Kind: logentry.FollowChanges, Changes: changes},
-		then(c.done, next))
+	c.propose(&logentry.Follow{Kind: logentry.FollowChanges, Changes: changes,
+		Revision: c.Gaps.End()}, then(c.done, next))
 }

@@ -118,7 +118,7 @@ func (l *Leader) startWatch(endpoint string, head int64, done func(error)) {
 	consume := func() {
 		v := l.View()
 		replicator := &watchReplicator{Leader: l, feed: feed, done: done, startRevision: v.Revision(), catchUpRevision: l.head,
-			overlaps: from <= v.Revision() && v.Revision() > v.CompactRevision(),
+			overlaps: from <= v.Revision() && v.Revision() > v.WatchableFrom(),
 			wantHash: v.Following().LastHash, batcher: batcher{after: v.Revision()}}
 		replicator.next()
 	}

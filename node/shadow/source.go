@@ -184,12 +184,21 @@ func (l *Leader) fetchCompactRevision(endpoint string, done func(error)) {
 			case l.closed:
 			case err != nil:
 				done(fmt.Errorf("the watch at %s: %w", endpoint, err))
+			case l.mayBeGap(responses[0].GetCompactRevision()):
+				done(nil) // the next comparison of hashes reports the compacted revision
 			default:
 				l.compacted = max(l.compacted, responses[0].GetCompactRevision())
 				done(nil)
 			}
 		})
 	})
+}
+
+// mayBeGap reports whether a watch may have ended at a gap in the revisions of a restored detcd,
+// and not at its compacted revision. The shadow knows the gaps once it has copied them.
+func (l *Leader) mayBeGap(reported int64) bool {
+	v := l.View()
+	return v.Following().Phase == logentry.Copying || reported == v.Gaps().End()
 }
 
 // compact repeats the source's compaction, once the shadow has that revision.

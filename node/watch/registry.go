@@ -70,6 +70,8 @@ var markRegistryRestored = mark.New("a snapshot replaces the state while clients
 // a compaction has removed some of the new events. The last case can cancel watches that missed
 // nothing. The member avoids it by calling ScanBeforeCompaction before it applies a compaction.
 //
+// A gap in the revisions also marks every interest, as it ends all watches.
+//
 // If users or roles have changed, Publish notifies the streams, which reauthorize their watches.
 func (h *Registry) Publish(v *statemachine.View, restored bool) {
 	if auth := authStateOf(v); auth != h.authState {
@@ -83,7 +85,7 @@ func (h *Registry) Publish(v *statemachine.View, restored bool) {
 	}
 	events, err := v.Events(max(from, h.scannedRev+1))
 	markRegistryRestored.HitIf(restored && h.all.len() > 0 && h.publishedRev > 0)
-	if restored || h.publishedRev == 0 || err != nil {
+	if restored || h.publishedRev == 0 || err != nil || from <= v.Gaps().End() {
 		h.clearMatches()
 		h.markAll(from, head)
 	} else {
@@ -238,7 +240,8 @@ func (h *Registry) matchingRevisions(s span, from int64) (first, last int64) {
 	}
 	defer h.view.Release()
 	events, err := h.view.Events(from)
-	if err != nil || events.Remaining() > int64(cmp.Or(h.AttachEvents, 4096)) {
+	if err != nil || from < h.view.Gaps().End() ||
+		events.Remaining() > int64(cmp.Or(h.AttachEvents, 4096)) {
 		return from, published
 	}
 	for e, ok := events.Next(); ok; e, ok = events.Next() {

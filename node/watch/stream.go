@@ -63,6 +63,9 @@ type Options struct {
 	// change. Denied watches are cancelled before the stream sends any event of that view. It runs
 	// only within the stream's methods. Nil allows everything. See also ErrReauthenticate.
 	Authorize func(v *statemachine.View, key, end []byte, creating bool) error
+	// CrossGaps lets watches continue across skipped revisions, for a client that lists the
+	// revision history. Otherwise they end there, as compacted.
+	CrossGaps bool
 	// Await starts the repair of a damaged value from peers. It calls done in a turn, once the
 	// value is repaired or no peer has it. If Await is nil, a watch that needs such a value is
 	// cancelled.

@@ -50,6 +50,7 @@ type ledger struct {
 	leaders    replicas.Leaders
 	removed    replicas.RemovedProposers
 	steps      stepState
+	gaps       gapState
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []linearizability.Applied
@@ -174,9 +175,12 @@ func (c *Checks) handleCommitted(ps *processState, e core.LogEntry) {
 			signed++
 		}
 	}
+	skipTo := c.checkGap(e, b)
 	for i, req := range b.Requests {
 		req.ProtoReflect().SetUnknown(nil) // the model ignores the proposer's read set
-		c.Log = append(c.Log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: req})
+		c.Log = append(c.Log, linearizability.Applied{Index: e.Index, Position: uint32(i),
+			Request: req, SkipTo: skipTo})
+		skipTo = 0
 		if req.GetClusterVersionSet() != nil {
 			c.checkServingFormat(e.Index)
 		}
@@ -233,6 +237,7 @@ func (c *Checks) handleElected(ps *processState, term uint64) {
 	c.steps.electedAt[term] = c.Now()
 	c.Violated(c.leaders.Elected(uint64(ps.Replica.Peer.ID), uint64(ps.Replica.Host.Epoch()), term))
 	c.recordElection(term)
+	c.gaps.recordElection(term)
 }
 
 // TenureGap is the longest time that a leader may apply nothing, and still count as able to commit.

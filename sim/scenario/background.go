@@ -127,10 +127,11 @@ func awaitAutoCompaction(r *Run, revision int64) {
 	if keep := config.History; keep.Time == 0 && keep.Revisions == 0 || keep.Time > frequent {
 		return
 	}
+	oldest := r.Checks.CommittedLog().RevisionBefore(revision, config.History.Revisions)
 	awaitEach(r, "an auto-compaction", func(p *cluster.Process) bool {
 		v := p.Member.AcquireView()
 		defer v.Release()
-		return max(v.CompactRevision(), 0) >= revision-config.History.Revisions
+		return max(v.CompactRevision(), 0) >= oldest
 	})
 }
 

@@ -245,9 +245,9 @@ func (sc *successor) restoreFromBucket(r *Run) {
 	from := &offline.BucketReader{Bucket: r.Bucket, Catalog: catalog}
 	sc.newRun(r, 1+2*sc.rng.Intn(2))
 	sc.Bucket.Take(r.Bucket)
-	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))
+	sc.drawRevisions(r)
 	for _, s := range sc.Replicas {
-		opts := restorationOf(s, nil, sc.Setup.Node.Bootstrap, uint64(sc.bump))
+		opts := restorationOf(s, nil, sc.Setup.Node.Bootstrap, sc.revisions)
 		opts.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 			machine, _, err := from.Begin(offline.RecoveryTarget{}, b)
 			return machine, err

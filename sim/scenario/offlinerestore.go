@@ -86,7 +86,7 @@ func (r *offlineRestore) checkRestore(rng *prng.Source) error {
 	}
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	cluster := offline.NewCluster{
-		ID: r.config.ClusterID, Members: []core.Peer{{ID: r.config.ID}}, RevisionBump: uint64(r.bump),
+		ID: r.config.ClusterID, Members: []core.Peer{{ID: r.config.ID}}, RevisionBump: r.bump,
 		StartRevision: r.start,
 	}
 	to := node.Ports{WALDisk: world.NewDisk(), SnapshotDisk: world.NewDisk()}

@@ -17,6 +17,7 @@ import (
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // Some runs end with quorum loss: all members but one are lost while clients write. The operator
@@ -85,6 +86,9 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Replica, h
 	survivor.Flags.ForceNewCluster = force
 	r.Checks.Changes = replicas.MembershipChanges{} // the operator abandons the other members
 	r.Counts.LastMemberRecoveries++
+	if force && skipsWhenForced(survivor) || !force && !keepsRevisions(r) {
+		r.Checks.ExpectGap(r.Checks.CommittedLog().Revision(), !force)
+	}
 	r.On.Started.Add(func(*cluster.Process) { recordTerm(r, survivor) })
 	survivor.Start(true)
 	if p := survivor.Process; force && p != nil && history != 0 && p.Member.Status().HistoryID == history {
@@ -92,6 +96,9 @@ func recoverFromSurvivor(r *Run, rng *prng.Source, preferred *cluster.Replica, h
 	}
 	return survivor
 }
+
+// skipsWhenForced reports whether a member's build skips revisions at a forced start.
+func skipsWhenForced(s *cluster.Replica) bool { return s.Reads == 0 || s.Reads >= format.Gaps }
 
 const invariantFlagConsumed = "a flag that has done its work does nothing more"
 
@@ -212,6 +219,7 @@ func recoverOffline(r *Run, first *cluster.Replica, rng *prng.Source) *cluster.R
 		}
 		opts := boot.Recovery{NewClusterOptions: offline.NewClusterOptions{Cluster: id}, Others: others,
 			WALDir: s.Flags.WALDir, Logger: s.Logger(), Resources: offline.Resources{Observer: s.Observer()}}
+		opts.KeepRevisions = keepsRevisions(r)
 		opts.Resources.SegmentBytes = r.Setup.Node.SegmentBytes
 		result, err := boot.Recover(s.Host.Tree(), dir, opts)
 		if err == nil {

@@ -38,10 +38,12 @@ type successor struct {
 	*Run
 	rng          *prng.Source
 	committedLog *linearizability.CommittedLog // of the first run
-	// minRevision is the revision that must survive, and bump is the restore's revision bump.
-	minRevision, bump int64
-	authEnabled       bool
-	opened            bool
+	// minRevision is the revision that must survive.
+	minRevision int64
+	revisions   offline.Revisions // of the restore
+	authEnabled bool
+	opened      bool
+	expectsGap  bool
 }
 
 // SuccessorCluster starts a successor cluster from this cluster's data.
@@ -139,17 +141,24 @@ func (sc *successor) restore(r *Run, file []byte) {
 		return
 	}
 	sc.newRun(r, 1+2*sc.rng.Intn(2))
-	sc.bump = 1_000_000 * int64(sc.rng.Intn(2))
+	sc.drawRevisions(r)
 	for _, s := range sc.Replicas {
 		if sc.rng.Permille(400) {
 			sc.restoreAsEtcd(s, file)
 		} else if err := fault.Offline(s, func() error {
-			_, err := Restore(s, file, sc.Setup.Node.Bootstrap, uint64(sc.bump))
+			_, err := Restore(s, file, sc.Setup.Node.Bootstrap, sc.revisions)
 			return err
 		}); err != nil {
 			sc.Failf("a cluster begins with a backup", "%s: %v", s.Name, err)
 		}
 	}
+}
+
+// drawRevisions chooses between an explicit bump and the default gap.
+func (sc *successor) drawRevisions(first *Run) {
+	sc.revisions.RevisionBump = 1_000_000 * int64(sc.rng.Intn(2))
+	sc.revisions.KeepRevisions = keepsRevisions(first)
+	sc.expectsGap = sc.revisions == offline.Revisions{}
 }
 
 // copyDamaged starts from a bad copy of the sole member's directories: one taken while it ran, one
@@ -208,6 +217,9 @@ func (sc *successor) handleOpening(s *cluster.Replica, _ func() error) (refused 
 	defer data.Close()
 	sc.opened = true
 	sc.Checks.Reset(data.State, nil)
+	if sc.expectsGap {
+		sc.Checks.ExpectGap(sc.committedLog.Revision(), true)
+	}
 	if len(data.State.Alarms()) > 0 {
 		// A snapshot file keeps alarms, as etcd's does, and so does a copy of the directory.
 		markInheritedAlarm.Hit()
@@ -218,7 +230,7 @@ func (sc *successor) handleOpening(s *cluster.Replica, _ func() error) (refused 
 			s.Name, reason)
 	}
 	if _, err := data.State.Range(&pb.RangeRequest{Key: []byte("a"),
-		Revision: sc.minRevision + 1}); sc.bump > 0 && err == nil {
+		Revision: sc.minRevision + 1}); sc.revisions.RevisionBump > 0 && err == nil {
 		sc.Failf("who has seen later revisions than a backup has starts over",
 			"%s serves a read at revision %d, which may be another cluster's", s.Name, sc.minRevision+1)
 	}
@@ -227,7 +239,7 @@ func (sc *successor) handleOpening(s *cluster.Replica, _ func() error) (refused 
 
 // diff describes how a state differs from the first cluster's at its revision, or returns "".
 func (sc *successor) diff(v *statemachine.View) string {
-	revision := v.Revision() - sc.bump
+	revision := v.Revision() - sc.revisions.RevisionBump
 	if revision < sc.minRevision {
 		return fmt.Sprintf("has revision %d, but must have at least %d", revision, sc.minRevision)
 	}

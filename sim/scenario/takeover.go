@@ -31,8 +31,9 @@ func (sc *successor) restoreAsEtcd(s *cluster.Replica, file []byte) {
 		}
 		label := fmt.Sprint("restore ", round)
 		if err = errors.Join(err, stocketcd.Restore(tree, f.DataDir, f.WALDir, label)); err == nil {
-			err = sc.takeOver(s, label, restorationOf(s, file, sc.Setup.Node.Bootstrap,
-				uint64(sc.bump)+uint64(7*round)))
+			revisions := sc.revisions
+			revisions.RevisionBump += int64(7 * round)
+			err = sc.takeOver(s, label, restorationOf(s, file, sc.Setup.Node.Bootstrap, revisions))
 		}
 		if err != nil {
 			sc.Failf(invariantTakeover, "%s: %v", s.Name, err)
@@ -50,7 +51,7 @@ func (sc *successor) takeOver(s *cluster.Replica, label string, opts boot.Restor
 			OpenDir: func() (*datadir.Dir, error) { return s.OpenDir(false) },
 			OpenEtcd: func() (*boot.Etcd, error) {
 				return &boot.Etcd{Restoration: opts, Restored: true, WALDir: f.WALDir,
-					Close: func() error { return nil }}, nil
+					Bumped: opts.KeepRevisions, Close: func() error { return nil }}, nil
 			}}
 		s.Host.Begin()
 		completed = s.Host.RunWithCrash(crashAt, func() { _, err = start.Begin(nil) })
@@ -82,13 +83,13 @@ func etcdFilesKept(s *cluster.Replica, label string) bool {
 
 // restorationOf returns the options that restore a backup for one initial member.
 func restorationOf(s *cluster.Replica, file []byte, initialMembers []core.Peer,
-	bump uint64) boot.Restoration {
+	revisions offline.Revisions) boot.Restoration {
 	n := &s.Cluster.Setup.Node
 	saved := offline.Backup{In: bytes.NewReader(file), Size: int64(len(file)), Path: "the backup"}
 	return boot.Restoration{
 		Identity: boot.Identity{Self: s.Peer.ID, Cluster: n.ClusterID,
 			InitialMembers: initialMembers},
-		RevisionBump: bump, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
+		Revisions: revisions, SegmentBytes: n.SegmentBytes, Limits: n.Limits,
 		State: func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 			return saved.State(b.Change)
 		},

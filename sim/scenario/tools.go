@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 )
 
 // This file simulates detcdutl's commands on the directories of stopped members.
@@ -45,6 +46,10 @@ func runOnLatest(r *Run, s *cluster.Replica,
 }
 
 var useInsteadPattern = regexp.MustCompile(`Use \S+log-of-(m\d+) instead`)
+
+// keepsRevisions reports whether the operator gives --keep-revisions, as some members may run a
+// build that cannot read a gap.
+func keepsRevisions(r *Run) bool { return r.Checks.Older != 0 && r.Checks.Older < format.Gaps }
 
 // dataOf locates a member's data.
 func dataOf(s *cluster.Replica) (*offline.Data, error) {
@@ -93,8 +98,8 @@ func backupOf(v *statemachine.View) (file []byte, err error) {
 // Restore creates an initial member's data from a backup, as `detcdutl snapshot restore` does. Like
 // users' scripts, it first removes only member/. It returns the initial state.
 func Restore(s *cluster.Replica, file []byte, initialMembers []core.Peer,
-	bump uint64) (first *statemachine.Machine, err error) {
-	opts := restorationOf(s, file, initialMembers, bump)
+	revisions offline.Revisions) (first *statemachine.Machine, err error) {
+	opts := restorationOf(s, file, initialMembers, revisions)
 	state := opts.State
 	opts.State = func(b offline.RestoreHooks) (_ *statemachine.Machine, err error) {
 		first, err = state(b)

@@ -6,6 +6,7 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/fault/effect"
@@ -92,5 +93,13 @@ func forceFrom(r *Run, survivor *cluster.Replica) {
 	r.await("the forced member to lead", func() bool {
 		return forced.Leader() != nil && s.Process.Member.Status().Applied > end.Index
 	})
+	if lost := r.Checks.CommittedLog().Revision(); r.Failure == nil && skipsWhenForced(s) {
+		v := s.Process.Member.AcquireView()
+		if v.Revision() <= lost {
+			r.Failf(check.InvariantNoReuse, "%s is forced, and leads at revision %d, although the "+
+				"old history had reached %d", s.Name, v.Revision(), lost)
+		}
+		v.Release()
+	}
 	s.Retire()
 }

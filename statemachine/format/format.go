@@ -83,6 +83,10 @@ const SigningKeys = Census
 // format 3). It is the same version as Census.
 const OwnedSeries = Census
 
+// Gaps lets a restored or recovered cluster skip revisions in a batch, and adds the skipped ones to
+// the state (statemachine/gap.go). It is the same version as Census.
+const Gaps = Census
+
 const (
 	// Oldest is the oldest version that this build reads, and that of a cluster's first entries.
 	Oldest = Batches

@@ -83,6 +83,14 @@ func decode(data []byte, known format.Version, s *Scratch) (*Proposal, error) {
 			d.Fail()
 		}
 	}
+	if header&flagGap != 0 && header&bodyMask == bodyBatch &&
+		version.Parts().Proposal >= format.Gaps {
+		allowed |= flagGap
+		e.Gap = Gap{Last: int64(d.Uvarint()), Next: int64(d.Uvarint())}
+		if e.Gap.Last < 1 || e.Gap.Next <= e.Gap.Last {
+			d.Fail()
+		}
+	}
 	if header&flagCallers != 0 {
 		e.Callers = decodeCallers(d, authors)
 	}

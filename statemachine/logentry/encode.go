@@ -23,6 +23,7 @@ const (
 	flagTrace   = 0x10
 	flagCallers = 0x20
 	flagTime    = 0x40
+	flagGap     = 0x80
 )
 
 // Encode encodes the proposal in the cluster's format version, or a raise in its target version.
@@ -43,6 +44,10 @@ func (e *Proposal) Encode(in format.Version) []byte {
 	}
 	if authors && e.UnixMs > 0 {
 		out = binary.AppendUvarint(out, uint64(e.UnixMs))
+	}
+	if e.Gap != (Gap{}) {
+		out = binary.AppendUvarint(out, uint64(e.Gap.Last))
+		out = binary.AppendUvarint(out, uint64(e.Gap.Next))
 	}
 	if len(e.Callers) > 0 {
 		out = appendCallers(out, e.Callers, authors)
@@ -89,6 +94,9 @@ func (e *Proposal) header(authors bool) byte {
 	}
 	if authors && e.UnixMs > 0 {
 		b |= flagTime
+	}
+	if e.Gap != (Gap{}) {
+		b |= flagGap
 	}
 	return b
 }

@@ -14,9 +14,11 @@ import (
 //
 //	byte    the cluster's format version at the time of the proposal
 //	byte    body type | 0x10 if it has a trace | 0x20 if it has callers | 0x40 if it has a time
+//	        | 0x80 if it has a gap
 //	varint  proposer, incarnation, sequence
 //	        trace: 16 bytes
 //	        time: varint Unix time in milliseconds
+//	        gap: varint last and next revision; only for a batch, from format version 15 on
 //	        callers: varint number of runs, and for each run: varint number of requests, user,
 //	        varint auth revision and, from format version 8 on, the client address
 //	        body
@@ -41,6 +43,8 @@ type Proposal struct {
 	UnixMs int64
 	// Trace links the proposal to a distributed trace. Zero means none.
 	Trace TraceID
+	// Gap, unless zero, skips revisions before the requests. It needs format version Gaps.
+	Gap Gap
 
 	// Requests are applied in order.
 	Requests []*pb.InternalRaftRequest
@@ -58,6 +62,10 @@ type Proposal struct {
 	// localReadSets holds the read sets of SetLocalReadSet. It is never iterated.
 	localReadSets map[*pb.InternalRaftRequest]*ReadSet
 }
+
+// Gap advances the revision from Last to Next. It has no effect at any other revision than Last, so
+// only the first of several such proposals counts.
+type Gap struct{ Last, Next int64 }
 
 // Origin is the idempotency key of a proposal: the proposing member, its incarnation, and a
 // sequence number. The incarnation grows with each process start, and the sequence number starts at

@@ -20,7 +20,8 @@ type FollowKind uint8
 const (
 	// FollowBegin makes an empty cluster a shadow of Source.
 	FollowBegin FollowKind = 1 + iota
-	// FollowChanges replicates Changes from the source.
+	// FollowChanges replicates Changes from the source. In a copy, Revision is the end of the
+	// source's last gap, or 0.
 	FollowChanges
 	// FollowCompact compacts to Revision.
 	FollowCompact

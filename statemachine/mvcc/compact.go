@@ -43,6 +43,7 @@ func (ks *Keyspace) CheckCompact(rev int64) error {
 func (ks *Keyspace) Compact(rev int64) {
 	markCompactionWithin.HitIf(ks.sweep.running)
 	ks.compacted = rev
+	ks.gaps = ks.gaps.After(rev)
 	ks.store.Log().BeginAt(rev)
 }
 

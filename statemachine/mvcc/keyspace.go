@@ -28,6 +28,7 @@ type Keyspace struct {
 
 	rev       int64 // the last committed revision
 	compacted int64 // the oldest readable revision; -1 before the first compaction
+	gaps      Gaps
 	// sub is the next sub revision of the open transaction, whose main revision is rev+1.
 	sub    int64
 	author store.Signature // of the following writes
@@ -102,6 +103,7 @@ func (ks *Keyspace) Reader() Reader {
 		log:       *ks.store.Log(),
 		rev:       ks.TxnRevision(),
 		compacted: ks.compacted,
+		gaps:      ks.gaps,
 	}
 }
 

@@ -18,7 +18,8 @@ type Loader struct {
 }
 
 // Load sets the revisions of an empty keyspace, and returns a loader for its versions.
-func (ks *Keyspace) Load(rev, compacted int64) *Loader {
+func (ks *Keyspace) Load(rev, compacted int64, gaps Gaps) *Loader {
+	ks.gaps = gaps
 	ks.rev = rev
 	ks.compacted = compacted
 	ks.sweep.done = compacted

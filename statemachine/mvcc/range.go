@@ -111,7 +111,7 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 		return nil, rpctypes.ErrGRPCFutureRev
 	case rev <= 0:
 		rev = rd.rev
-	case rev < rd.compacted:
+	case rev < rd.compacted, rd.skipped(rev):
 		markRangeCompacted.Hit()
 		return nil, rpctypes.ErrGRPCCompacted
 	}

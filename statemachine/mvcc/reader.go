@@ -26,6 +26,7 @@ type Reader struct {
 	log        store.Log
 	rev        int64 // the current revision, which revision 0 in a request stands for
 	compacted  int64 // the oldest readable revision; -1 before the first compaction
+	gaps       Gaps
 	pacer      *Pacer
 }
 
@@ -57,7 +58,7 @@ func (rd *Reader) CheckRevision(rev int64) error {
 		return nil
 	case rev > rd.rev:
 		return rpctypes.ErrGRPCFutureRev
-	case rev < rd.compacted:
+	case rev < rd.compacted, rd.skipped(rev):
 		markTxnCompacted.Hit()
 		return rpctypes.ErrGRPCCompacted
 	}

@@ -11,10 +11,11 @@ import (
 
 // Oracle runs an operator's actions on detcd, and compares with stock etcd if they get stuck.
 //
-// A stale linearizable read or a lost write fails the test, regardless of etcd. After each action
-// the members that an operator of etcd expects to serve must do so, and etcd's procedures must lead
-// to one cluster in the end. If not, the same actions run on etcd. If etcd does better, the test
-// fails, unless a documented refusal was the cause and its advice recovers the cluster.
+// A stale linearizable read, a lost write or a reused revision fails the test, regardless of etcd.
+// After each action the members that an operator of etcd expects to serve must do so, and etcd's
+// procedures must lead to one cluster in the end. If not, the same actions run on etcd. If etcd does
+// better, the test fails, unless a documented refusal was the cause and its advice recovers the
+// cluster.
 //
 // Applications run meanwhile: caches, registrations, mutexes and elections. A silently stale cache,
 // or a lock that is stuck or has two holders, fails the test. If an application loses a watch,

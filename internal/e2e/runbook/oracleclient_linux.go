@@ -24,6 +24,10 @@ type ledger struct {
 	// lastRead is when each member's last successful read began.
 	lastRead  map[*Service]time.Time
 	violation error // the first
+	// highest is the highest revision of an acknowledged write, and lost its value at the last
+	// restore or forced start. If skipsLost is set, later writes must exceed it.
+	highest, lost int64
+	skipsLost     bool
 }
 
 func (l *ledger) put(svc *Service) error {
@@ -33,12 +37,24 @@ func (l *ledger) put(svc *Service) error {
 	l.attempts++
 	key := fmt.Sprintf("%s%06d", prefix, l.attempts)
 	l.mu.Unlock()
-	err := l.client.post(svc, "kv/put", &pb.PutRequest{Key: []byte(key)}, &pb.PutResponse{})
+	var response pb.PutResponse
+	err := l.client.post(svc, "kv/put", &pb.PutRequest{Key: []byte(key)}, &response)
 	if err != nil {
 		return err
 	}
 	l.acked.Add(acktest.Write{Key: key})
+	l.recordRevision(svc, response.Header.Revision)
 	return nil
+}
+
+func (l *ledger) recordRevision(svc *Service, revision int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.highest = max(l.highest, revision)
+	if l.skipsLost && revision <= l.lost && l.violation == nil {
+		l.violation = fmt.Errorf("%v has written revision %d, and an earlier history had reached %d",
+			svc, revision, l.lost)
+	}
 }
 
 // read checks that a member has the last n acknowledged writes.
@@ -75,6 +91,7 @@ func (l *ledger) mayLoseAfter(t time.Time) {
 	l.requestMu.Lock()
 	defer l.requestMu.Unlock()
 	l.acked.MayLose(func(w acktest.Write) bool { return w.At.After(t) })
+	l.lost = l.highest
 }
 
 func (l *ledger) lastReadAt(svc *Service) time.Time {

@@ -68,6 +68,7 @@ func newOperator(t *testing.T, program string) *operator {
 	o := &operator{Site: newSite(t), program: program}
 	o.root = o.newJSONClient("root")
 	o.ledger.client = o.root
+	o.ledger.skipsLost = o.program == "detcd"
 	o.ledger.lastRead = map[*Service]time.Time{}
 	for i := 1; i <= oracleMachines; i++ {
 		m := o.Machine(i)

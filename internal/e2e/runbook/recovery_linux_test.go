@@ -152,7 +152,7 @@ func recoverFromQuorumLoss(s *runbook.Site, m []*runbook.Machine, interrupted bo
 		r.Fill("ID", member[2])
 		r.Step(8).Until(m[0])
 	}
-	r.Step(9).Do(func() { checkData(s, output) })
+	r.Step(9).Do(func() { checkData(s) })
 }
 
 func TestForceNewCluster(t *testing.T) {
@@ -161,7 +161,9 @@ func TestForceNewCluster(t *testing.T) {
 	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
 		c, m := bootstrapDetcd(s)
 		loseQuorum(s, c)
+		seen := s.Writer.Revision()
 		forceNewCluster(s, c, m, interrupted)
+		wantReload(s, c[1], seen)
 		// The flag must work at the next quorum loss too, with no restart but the runbook's.
 		s.Writer.Pause()
 		catchUp(s, c[0])
@@ -263,10 +265,10 @@ func salvage(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrup
 		r.Step(3).InterruptAfter(1, m[0])
 		r.Step(2).On(m[0])
 	}
-	output = r.Step(3).On(m[0])
+	r.Step(3).On(m[0])
 	r.Step(4).On(m[0])
 	r.Step(5).Do(func() {
 		addWiped(s, m[1:])
-		checkData(s, output)
+		checkData(s)
 	})
 }

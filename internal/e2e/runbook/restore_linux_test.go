@@ -124,22 +124,12 @@ func restoreFromBucket(
 		proxy.SetFaults(nil)
 		r.Step(3).On(m[0])
 	}
-	finishRestore(s, r, m, false)
-}
-
-// finishRestore runs the steps that both kinds of restore share, from the first machine's on.
-func finishRestore(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrupted bool) {
 	seen := s.Writer.Revision()
 	output := r.Step(4).On(m[0])
 	r.Fill("FLAGS", regexp.MustCompile(`in parallel, use: (.*)`).FindStringSubmatch(output)[1])
-	if interrupted {
-		r.Step(5).InterruptAfter(1, m[1])
-		r.Step(3).On(m[:2]...)
-		r.Step(5).On(m[0])
-	}
 	r.Step(5).On(m[1:]...)
 	r.Step(6).On(m...)
-	r.Step(7).Do(func() { checkData(s, output) })
+	r.Step(7).Do(func() { checkData(s) })
 	wantReload(s, m[1].Service("detcd"), seen)
 }
 
@@ -207,11 +197,10 @@ func restoreAfterAClone(s *runbook.Site, busy bool) {
 	restoreFromBucket(s, m, s.Writer.Revision(), nil)
 }
 
-// checkData follows that runbook, given the output of a restore with a start revision.
-func checkData(s *runbook.Site, output string) {
+// checkData follows that runbook.
+func checkData(s *runbook.Site) {
 	r := s.Open("backup-restore.md#check-the-data")
-	found := regexp.MustCompile(`(?s).*(?:,|begins) at revision (\d{10,})`).FindStringSubmatch(output)
-	r.Fill("REVISION", found[1])
+	r.Fill("REVISION", fmt.Sprint(catchUp(s, s.Machine(1).Service("detcd"))))
 	r.Step(1).Until(s.Machine(2))
 }
 
@@ -239,6 +228,12 @@ func restoreFromFile(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
 	if interrupted {
 		r.Step(4).KillOnceExists("/var/lib/detcd/member", m[0])
 		r.Step(3).On(m[0])
+		r.Step(4).InterruptAfter(1, m[1])
+		r.Step(3).On(m[1])
 	}
-	finishRestore(s, r, m, interrupted)
+	seen := s.Writer.Revision()
+	r.Step(4).On(m...)
+	r.Step(5).On(m...)
+	r.Step(6).Do(func() { checkData(s) })
+	wantReload(s, m[1].Service("detcd"), seen)
 }

@@ -26,11 +26,7 @@ type PointInTimeOptions struct {
 	DataDir string
 	// PeerURLs, if set, are the member's new peer URLs.
 	PeerURLs []string
-	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
-	// Clients that have seen later revisions then start over.
-	RevisionBump uint64
-	// StartRevision, if not 0, is the first revision, as in offline.NewCluster.
-	StartRevision int64
+	offline.Revisions
 	// DropLost omits lost values instead of failing.
 	DropLost bool
 	Logger   *zap.Logger
@@ -56,8 +52,7 @@ func RecoverToPoint(opts PointInTimeOptions) (result offline.Recovered, err erro
 		return result, err
 	}
 	newCluster := offline.NewClusterOptions{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
-		RevisionBump: int64(opts.RevisionBump), StartRevision: opts.StartRevision,
-		DropLost: opts.DropLost}
+		Revisions: opts.Revisions, DropLost: opts.DropLost}
 	err = disk.MakeDir(opts.DataDir, func(d *disk.Dir) (err error) {
 		result, err = boot.RecoverToPoint(disk.System, d.Dir, past, newCluster)
 		return err

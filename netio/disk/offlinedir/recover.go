@@ -27,10 +27,7 @@ type RecoverOptions struct {
 	// DropLost omits lost values instead of failing.
 	DropLost bool
 	Logger   *zap.Logger
-	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
-	RevisionBump uint64
-	// StartRevision, if not 0, is the first revision, as in offline.NewCluster.
-	StartRevision int64
+	offline.Revisions
 }
 
 // Recover starts a new cluster from the data directory of a stopped member. The old data is kept in
@@ -46,8 +43,7 @@ func Recover(opts RecoverOptions) (result offline.Recovered, err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	newCluster := offline.NewClusterOptions{Cluster: rand.Uint64() | 1, PeerURLs: slices.Sorted(slices.Values(opts.PeerURLs)),
-		Keep: opts.KeepMembers, DropLost: opts.DropLost, RevisionBump: int64(opts.RevisionBump),
-		StartRevision: opts.StartRevision}
+		Keep: opts.KeepMembers, DropLost: opts.DropLost, Revisions: opts.Revisions}
 	return boot.Recover(disk.System, dir.Dir, boot.Recovery{
 		NewClusterOptions: newCluster, Others: opts.Others, WALDir: opts.WALDir, Logger: loggerOrNop(opts.Logger),
 		Resources: toolResources(opts.DataDir),

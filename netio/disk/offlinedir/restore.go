@@ -31,11 +31,7 @@ type RestoreOptions struct {
 	InitialCluster, InitialClusterToken string
 	AdvertisePeerURLs                   []url.URL
 	SkipHashCheck                       bool
-	// RevisionBump, if not 0, is added to the revision, and the revision history is compacted.
-	// Clients that have seen later revisions than the backup's then start over.
-	RevisionBump uint64
-	// StartRevision, if not 0, is the first revision, as in offline.NewCluster.
-	StartRevision int64
+	offline.Revisions
 }
 
 // RestoreResult is the result of a restore.
@@ -102,8 +98,8 @@ func RestoreBackup(opts RestoreOptions) (result RestoreResult, err error) {
 		return m, err
 	}
 	result.Revision, err = boot.Restore(disk.System, dir.Dir, boot.Restoration{
-		Identity: identity, State: state, RevisionBump: opts.RevisionBump,
-		StartRevision: opts.StartRevision, Limits: core.Limits{StoreBytes: capacity.ToolBudget()},
+		Identity: identity, State: state, Revisions: opts.Revisions,
+		Limits: core.Limits{StoreBytes: capacity.ToolBudget()},
 	})
 	return result, err
 }

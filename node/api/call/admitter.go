@@ -31,6 +31,8 @@ type Caller struct {
 	// RequiresLeader refuses the call if the member has no leader. The call first waits while the
 	// member expects one (node.Status.ExpectsLeader).
 	RequiresLeader bool
+	// CrossesGaps is set by inspectpb.MetadataCrossGaps.
+	CrossesGaps bool
 	// AcceptsStale requests a snapshot without waiting for the writes that the member lacks.
 	AcceptsStale bool
 	// Retries reports that the client repeats a call at its next endpoint after ErrNotProposable.

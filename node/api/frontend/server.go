@@ -134,6 +134,7 @@ func (s *Server) Open(l *CallTransport, interceptor serve.Transport, b ByteStrea
 		caller.ClientLibrary = libraryOf(b, caller.Retries)
 		l.drains = caller.ClientLibrary == call.GoLibrary
 	}
+	caller.CrossesGaps = m.LongLived && b.Field(inspectpb.MetadataCrossGaps) != ""
 	caller.AcceptsStale = l.kind == snapshotCall && b.Field(inspectpb.MetadataAcceptStale) != ""
 	l.cameBack = l.kind == keepAliveCall && s.Member.Status().Health.Wait != 0
 	caller.Retries = caller.Retries && m.Unary || l.resumable() // clientv3 retries no other stream

@@ -102,6 +102,7 @@ func (w *watchJob) begin(c *Call) {
 	opts.Authorize = w.authorizer(c)
 	c.memory.backlog = &w.backlog
 	opts.Buffered = c.caller.Copies > 0
+	opts.CrossGaps = c.caller.CrossesGaps
 	opts.Whole = c.fitsInOneMessage
 	opts.Await = func(v *store.ValueError, done func()) {
 		runtime.Member.Turn(func(m call.Replica) { m.AwaitValue(v, done) })

@@ -67,11 +67,11 @@ func (f *File) Stored(from store.Revision, visit func(statemachine.Stored) error
 }
 
 // BumpedRevision returns the revision of the last empty row, which Stored skips, or 0 if there is
-// none.
+// none. That of revisionRow does not count.
 func (f *File) BumpedRevision() (revision int64, err error) {
 	err = f.Rows(keyBucket, func(key, value []byte) error {
-		r, _, err := decodeRevision(key)
-		if len(value) == 0 {
+		r, tombstone, err := decodeRevision(key)
+		if len(value) == 0 && !tombstone {
 			revision = r.Main
 		}
 		return err
@@ -168,6 +168,8 @@ func (mr *metadataReader) readMeta(key, value []byte) (err error) {
 		var r store.Revision
 		r, _, err = decodeRevision(value)
 		mr.Compacted = max(mr.Compacted, r.Main)
+	case gapsRow:
+		mr.Gaps, err = decodeGaps(value)
 	case confStateRow:
 		confState := new(raftpb.ConfState)
 		if err := json.Unmarshal(value, confState); err != nil {

@@ -214,6 +214,9 @@ func metaRows(v *statemachine.View) rowIterator {
 		l.add(scheduledRow, revision)
 		l.add(finishedRow, revision)
 	}
+	if gaps := v.Gaps(); len(gaps) > 0 {
+		l.add(gapsRow, encodeGaps(gaps))
+	}
 	// etcd 3.7 has the schema of 3.6, which refuses a higher number. 3.4 and 3.5 ignore the row.
 	l.add(storageRow, []byte(oldestWithSchema))
 	return l.sorted()
@@ -240,10 +243,12 @@ type keyRows struct {
 	cursor     *statemachine.StoredCursor
 	key, value []byte
 	err        error // set if an unreadable value ended the iteration
+	view       *statemachine.View
+	ended      bool // the cursor has reached its end
 }
 
 func newKeyRows(v *statemachine.View) *keyRows {
-	k := &keyRows{cursor: v.Stored()}
+	k := &keyRows{cursor: v.Stored(), view: v}
 	k.cursor.OnlySizes = true
 	return k
 }
@@ -251,13 +256,18 @@ func newKeyRows(v *statemachine.View) *keyRows {
 // rewind ends the first pass, which needs only sizes.
 func (k *keyRows) rewind() {
 	k.cursor.Rewind()
+	k.ended = false
 	k.cursor.OnlySizes = false
 }
 
 func (k *keyRows) next() (row, bool) {
 	s, ok, err := k.cursor.Next()
+	k.err = err
+	if !ok && err == nil && !k.ended {
+		k.ended = true
+		return revisionRow(k.view)
+	}
 	if !ok || err != nil {
-		k.err = err
 		return row{}, false
 	}
 	k.key = appendRevision(mark.Recycle(k.key), s.Revision)

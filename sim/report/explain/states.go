@@ -42,7 +42,7 @@ func (na *Reporter) diffState(v *statemachine.View, index uint64) (texts []strin
 		if a.Index > index {
 			break
 		}
-		_, err := state.Apply(a.Request)
+		_, err := a.Apply(state)
 		switch grant, revoke := a.Request.GetLeaseGrant(), a.Request.GetLeaseRevoke(); {
 		case err != nil: // a rejected request changes nothing
 		case grant != nil:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,7 +58,13 @@ type contents struct {
 
 func contentsOf(v *statemachine.View) (contents, error) {
 	hash, _, err := v.HashKV(0)
-	return contents{v.Revision(), hash, int(v.Keys()), v.LeaseCount()}, err
+	revision := v.Revision()
+	for _, g := range slices.Backward(v.Gaps()) { // a gap changes no data
+		if g.Next == revision {
+			revision = g.Last
+		}
+	}
+	return contents{revision, hash, int(v.Keys()), v.LeaseCount()}, err
 }
 
 func newBench(c *check.Checks, s *cluster.Replica, host *world.Host, rng *prng.Source) *bench {

@@ -1,0 +1,59 @@
+package core
+
+import (
+	"time"
+
+	"github.com/detcd/detcd/statemachine/logentry"
+)
+
+// This file chooses the first revision of a restored or recovered cluster. It must exceed all that
+// clients have seen, also in a cluster that has left no trace in the data. Only the time is common
+// to all of those, so it serves as a revision: the revision clock.
+
+const (
+	// RevisionMargin exceeds the number of writes that a backup may lack.
+	RevisionMargin = 1_000_000_000
+	// RevisionLimit is where JavaScript, jq and Prometheus begin to round integers.
+	RevisionLimit = 1 << 53
+	// luaRevisionLimit is where Lua clients, such as APISIX, begin to round: they print 14 digits.
+	luaRevisionLimit = 100_000_000_000_000
+	// revisionPeriod is the time for which the clock allows one write. No cluster sustains that
+	// rate, and counted from revisionEpoch, revisions stay below luaRevisionLimit until 2057.
+	revisionPeriod = 10 * time.Microsecond
+)
+
+var revisionEpoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// revisionClock returns the time as a revision, and the limit from which clients round revisions.
+// known is the highest known revision.
+func revisionClock(now time.Time, known int64) (clock, limit int64) {
+	if known >= luaRevisionLimit { // a restore has used the Unix time, and a later one may have too
+		return now.UnixMicro(), RevisionLimit
+	}
+	return int64(now.Sub(revisionEpoch) / revisionPeriod), luaRevisionLimit
+}
+
+// StartRevision returns a revision that exceeds known by RevisionMargin, or the revision clock if
+// that is higher. exact is false if clients may round it.
+func StartRevision(now time.Time, known int64) (start int64, exact bool) {
+	clock, limit := revisionClock(now, known)
+	start = max(known+RevisionMargin, clock)
+	return start, start < limit
+}
+
+// GapAfter returns the gap with which a new cluster continues data that ends at revision last.
+// known is a higher revision that clients may have seen, or 0.
+//
+// Unlike StartRevision, it adds no margin if the clock is ahead of the data. A cluster that began
+// ahead of the clock would share revisions with those that begin in the next 10,000 s.
+func GapAfter(now time.Time, last, known int64) logentry.Gap {
+	known = max(known, last)
+	clock, limit := revisionClock(now, known)
+	if known < clock && clock < limit {
+		return logentry.Gap{Last: last, Next: clock}
+	}
+	// The clock is wrong, or the data is ahead of it. While it runs, it still separates two
+	// clusters that continue the same data.
+	elapsed := (clock%RevisionMargin + RevisionMargin) % RevisionMargin
+	return logentry.Gap{Last: last, Next: known + RevisionMargin + elapsed}
+}

@@ -99,7 +99,7 @@ func TestCensus_NeverElectsALogWithoutAKnownCommit(t *testing.T) {
 		t.Fatal("a log without the committed entries is elected")
 	}
 	warnings := strings.Join(copied.lines[port.Warn], "\n")
-	if strings.Count(warnings, "votes only for a candidate") != 1 {
+	if strings.Count(warnings, "votes only for a candidate") != 3 { // after 10, 20 and 40 s
 		t.Errorf("the warnings are:\n%s", warnings)
 	}
 	// The operator gives the holder up, as both logs advise.
@@ -108,6 +108,80 @@ func TestCensus_NeverElectsALogWithoutAKnownCommit(t *testing.T) {
 		s.open()
 	}
 	c.leader().apply(put("afterwards", 0))
+}
+
+// The leader is frozen, and its successor commits with the member that then returns on a copy.
+func TestCensus_AnOldCopyDoesNotFollowADeposedLeader(t *testing.T) {
+	c := newCluster(t, 3, campaignAtStart)
+	deposed, copied := c.elect(1).raised(), c.testMember(2)
+	c.run(time.Second)
+	old := copied.disk.Clone()
+	deposed.cut = true
+	deposed.host.Suspend()
+	c.elect(3).apply(put("acknowledged", 0))
+	copied.kill()
+	c.run(5 * time.Second)
+	copied.disk = old
+	c.lose = func(from, to port.MemberID, _ []byte) bool { return from != 2 && to != 2 }
+	copied.open()
+	c.run(3 * tick)
+	deposed.cut = false
+	deposed.host.Resume()
+	o := deposed.propose(put("second", 0))
+	if c.run(3 * time.Second); o.come() && o.err == nil {
+		t.Error("a log without the acknowledged write commits")
+	}
+	c.lose = nil
+	c.until("all have the write", func() bool { return deposed.holds("acknowledged") })
+}
+
+// The holder responds once, and crashes. Much later it returns just after the lagging member.
+func TestCensus_WaitsAgainWhenAQuorumReturns(t *testing.T) {
+	for phase := range time.Duration(10) {
+		c := newCluster(t, 3, campaignAtStart)
+		holder, copied, lagging := c.elect(1).raised(), c.testMember(2), c.testMember(3)
+		c.run(time.Second)
+		lagging.cut = true
+		old := copied.disk.Clone()
+		holder.apply(put("acknowledged", 0))
+		holder.kill()
+		copied.kill()
+		copied.disk = old
+		c.run(time.Second)
+		copied.open()
+		holder.open()
+		c.run(tick + tick/2)
+		holder.kill()
+		c.run(10*time.Second + phase*170*time.Millisecond)
+		lagging.cut = false
+		c.run(5 * tick)
+		holder.open()
+		if l := c.leader(); !l.holds("acknowledged") {
+			t.Errorf("phase %d: member %d is elected without the write", phase, l.id)
+		}
+	}
+}
+
+// Two of five members have long been candidates when the third returns. Raft's random timeouts
+// split one such election in ten. Releasing both candidates would split most.
+func TestCensus_ReleasesOneCandidate(t *testing.T) {
+	split := 0
+	for phase := range time.Duration(10) {
+		c := newCluster(t, 5, campaignAtStart)
+		term := c.elect(1).raised().member.env.Term()
+		c.run(time.Second)
+		for _, s := range c.members[2:] {
+			s.kill()
+		}
+		c.run(6*time.Second + phase*370*time.Millisecond)
+		c.members[2].open()
+		if c.leader().member.env.Term() > term+1 {
+			split++
+		}
+	}
+	if split > 2 {
+		t.Errorf("%d of 10 elections take more than one term", split)
+	}
 }
 
 // restartTime returns how long some members of three take to elect a leader after a power loss.

@@ -43,6 +43,8 @@ func TestUpgrade_RetiresTheSharedTokenKey(t *testing.T) {
 	first := must[*clientv3.PutResponse](t)(client.Put(t.Context(), "app/first", ""))
 	watch := client.Watch(t.Context(), "app/", clientv3.WithPrefix(),
 		clientv3.WithRev(first.Header.Revision+1))
+	lease := must[*clientv3.LeaseGrantResponse](t)(client.Grant(t.Context(), 10))
+	renewals := must[<-chan *clientv3.LeaseKeepAliveResponse](t)(client.KeepAlive(t.Context(), lease.ID))
 	var written atomic.Int64
 	var writers sync.WaitGroup
 	running, stop := context.WithCancel(t.Context())
@@ -75,6 +77,16 @@ func TestUpgrade_RetiresTheSharedTokenKey(t *testing.T) {
 			t.Fatalf("the watch ends after %d events: %v", seen, response.Err())
 		}
 		seen += int64(len(response.Events))
+	}
+	// This watch shares the first one's stream, whose token is retired.
+	second := client.Watch(t.Context(), "app/first", clientv3.WithRev(first.Header.Revision))
+	if response := <-second; len(response.Events) != 1 {
+		t.Errorf("a new watch gets %v, error %v", response, response.Err())
+	}
+	for range len(renewals) + 1 {
+		if <-renewals == nil {
+			t.Fatal("the lease is no longer renewed")
+		}
 	}
 	for _, m := range c.members {
 		wantToken(t, m, old, "app/1", saysVoid)

@@ -13,7 +13,7 @@ const longestLogTimeouts = 5
 type Census struct {
 	// longest and committed are the most up-to-date log and committed entry among the responses.
 	longest, committed wal.LogEnd
-	// hadQuorum is set once a quorum has responded, counting this member.
+	// hadQuorum is Turnout.HasQuorum at the last tick.
 	hadQuorum bool
 	// silentTicks and longestTicks are how long the two bounded objections have lasted.
 	silentTicks, longestTicks int
@@ -22,7 +22,7 @@ type Census struct {
 // Turnout counts the voters, as the restarted member knows them.
 type Turnout struct {
 	Voters int
-	// Silent voters may still respond.
+	// Silent voters have not responded lately, and may yet.
 	Silent int
 }
 
@@ -55,11 +55,11 @@ func (c *Census) Record(last, committed wal.LogEnd) {
 }
 
 // Tick advances the waits, if an election is possible. A member with an outdated list of voters
-// may never see a quorum, so a delayed election counts too. The first quorum restarts the waits,
-// as the remaining voters tend to return together with it.
+// may never see a quorum, so a delayed election counts too. The waits start over when a quorum is
+// lost or returns, as the remaining voters tend to return together with it.
 func (c *Census) Tick(t Turnout, delaysElection bool) {
-	if t.HasQuorum() && !c.hadQuorum {
-		c.hadQuorum = true
+	if t.HasQuorum() != c.hadQuorum {
+		c.hadQuorum = t.HasQuorum()
 		c.silentTicks = 0
 		c.longestTicks = 0
 	}

@@ -1,9 +1,11 @@
 package peer
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/internal/mark"
@@ -19,15 +21,16 @@ import (
 var (
 	markVoteHeld     = mark.New("a restarted member holds an election message for its census")
 	markVoteReleased = mark.New("a restarted member releases an election message that it has held")
+	markCensusTerm   = mark.New("a restarted member learns a term from its census")
 	markLateCensus   = mark.Rare("a census response is for an earlier process, or another era")
 )
 
 // Census is the task that keeps a restarted member from electing a shorter log than another
 // voter's. It exchanges the messages, and identity.Census decides. See node/members.md.
 //
-// It only delays election messages and this member's election timer, so Raft's safety does not
-// depend on it. It holds a message instead of dropping it, as the candidate would retry only after
-// an election timeout.
+// It only delays election messages and this member's election timer, and passes on terms, so Raft's
+// safety does not depend on it. It holds a message instead of dropping it, as the candidate would
+// retry only after an election timeout.
 type Census struct {
 	core.NopTask
 	env     *core.Env
@@ -37,14 +40,17 @@ type Census struct {
 	// step is Inbox.Step.
 	step func(port.MemberID, *raftpb.Message) error
 
-	active    bool
-	rule      identity.Census
-	responded []port.MemberID
+	active bool
+	rule   identity.Census
+	// ticks counts those without a leader. respondedAt has its value at each voter's last response,
+	// and is never iterated.
+	ticks       int
+	respondedAt map[port.MemberID]int
 	// held has the last election message of each peer, if there is an objection to it.
 	held []*raftpb.Message
 	// holder is the last voter that reported a committed entry beyond this member's log.
 	holder port.MemberID
-	// lackingTicks counts the ticks without a leader in which this member has known of that entry.
+	// lackingTicks counts the ticks in which that entry has kept a quorum from electing this member.
 	lackingTicks int
 }
 
@@ -53,7 +59,7 @@ func NewCensus(
 	env *core.Env, ports *Ports, log *raftlog.Log, formats *Formats, inbox *Inbox,
 ) *Census {
 	return &Census{env: env, ports: ports, log: log, formats: formats, step: inbox.Step,
-		active: env.Config().KnownFormat >= format.Census}
+		active: env.Config().KnownFormat >= format.Census, respondedAt: map[port.MemberID]int{}}
 }
 
 // End must be called once the log is known to lack nothing: it is uninitialized, or an entry
@@ -71,6 +77,9 @@ func (c *Census) Tick(port.Instant) {
 		return
 	}
 	leaderless := c.env.Leader() == 0
+	if leaderless {
+		c.ticks++
+	}
 	for _, id := range c.env.ConfState().GetVoters() {
 		if voter := port.MemberID(id); leaderless || c.isSilent(voter) {
 			c.Ask(voter)
@@ -78,16 +87,17 @@ func (c *Census) Tick(port.Instant) {
 	}
 	c.rule.Tick(c.turnout(), len(c.held) > 0)
 	c.release()
-	if leaderless && c.judge(c.lastEntry()) == identity.LacksCommitted {
+	if c.StopsTimer() && c.judge(c.lastEntry()) == identity.LacksCommitted {
 		c.reportLacking()
 	}
 }
 
-// reportLacking explains the only wait without a bound, once it has outlasted any election.
+// reportLacking explains the only wait without a bound, once it has outlasted any election, and
+// then less and less often.
 func (c *Census) reportLacking() {
-	const electionTimeouts = 10
+	period := 10 * c.env.Config().ElectionTicks
 	c.lackingTicks++
-	if c.lackingTicks == electionTimeouts*c.env.Config().ElectionTicks {
+	if n := c.lackingTicks / period; c.lackingTicks%period == 0 && n&(n-1) == 0 {
 		c.env.Log(port.Warn, "this member votes only for a candidate with the committed entries "+
 			"that another member has reported. Start or reconnect that member. If it is lost for "+
 			"good, restart this one: writes that no other member has are then lost",
@@ -134,8 +144,15 @@ func (c *Census) ReceiveResponse(from port.MemberID, payload []byte) error {
 		markLateCensus.Hit()
 		return nil
 	}
-	if c.isSilent(from) {
-		c.responded = append(c.responded, from)
+	c.respondedAt[from] = c.ticks
+	if r.term > c.env.Term() {
+		// An old copy has forgotten its terms too, and would follow a deposed leader.
+		markCensusTerm.Hit()
+		rejection := &raftpb.Message{Type: raftpb.MsgVoteResp.Enum(), Reject: new(true),
+			From: new(uint64(from)), To: new(uint64(c.env.ID())), Term: &r.term}
+		if err := c.step(from, rejection); err != nil {
+			return err
+		}
 	}
 	if r.committed.After(c.lastEntry()) {
 		c.holder = from
@@ -166,35 +183,56 @@ func (c *Census) DefersCampaign() bool {
 // usual, as the voters that it lists may be outdated, and Hold takes the votes.
 func (c *Census) StopsTimer() bool { return c.DefersCampaign() && c.turnout().HasQuorum() }
 
-// release steps Raft with the held messages to which there is no objection any more.
+// release steps Raft with held messages to which there is no objection any more. It helps one
+// candidate only, as several would all reach a quorum in this moment, and split the vote.
 func (c *Census) release() {
-	held := c.held
-	c.held = nil
 	if c.env.Leader() != 0 {
-		return // that election is over
+		c.held = nil // that election is over
+		return
 	}
-	for _, msg := range held {
-		if c.objectsTo(msg) {
-			c.held = append(c.held, msg)
-			continue
+	permitted := slices.DeleteFunc(slices.Clone(c.held), c.objectsTo)
+	if len(permitted) == 0 {
+		return
+	}
+	c.held = slices.DeleteFunc(c.held, func(m *raftpb.Message) bool { return !c.objectsTo(m) })
+	best, _ := c.candidateOf(slices.MinFunc(permitted, c.compareCandidates))
+	for _, msg := range permitted {
+		if id, _ := c.candidateOf(msg); id == best {
+			markVoteReleased.Hit()
+			// Raft refuses only the response of a member that was removed meanwhile.
+			_ = c.step(port.MemberID(msg.GetFrom()), msg)
 		}
-		markVoteReleased.Hit()
-		// Raft refuses only the response of a member that was removed meanwhile.
-		_ = c.step(port.MemberID(msg.GetFrom()), msg)
 	}
 }
 
+// compareCandidates puts the most up-to-date log first, in the same order at all members.
+func (c *Census) compareCandidates(a, b *raftpb.Message) int {
+	aID, aLast := c.candidateOf(a)
+	bID, bLast := c.candidateOf(b)
+	return cmp.Or(cmp.Compare(bLast.Term, aLast.Term), cmp.Compare(bLast.Index, aLast.Index),
+		cmp.Compare(aID, bID))
+}
+
+// candidateOf returns the member that an election message would help, and its last entry.
+func (c *Census) candidateOf(msg *raftpb.Message) (port.MemberID, wal.LogEnd) {
+	if raft.IsResponseMsg(msg.GetType()) {
+		return c.env.ID(), c.lastEntry()
+	}
+	return port.MemberID(msg.GetFrom()), wal.LogEnd{Index: msg.GetIndex(), Term: msg.GetLogTerm()}
+}
+
 func (c *Census) objectsTo(msg *raftpb.Message) bool {
+	var helps bool
 	switch msg.GetType() {
 	case raftpb.MsgPreVote, raftpb.MsgVote:
 		// Raft rejects an old term, and so tells the candidate the new one. A context marks a
 		// leadership transfer, which goes only to a follower with the leader's whole log.
-		return msg.GetTerm() >= c.env.Term() && len(msg.GetContext()) == 0 &&
-			c.judge(wal.LogEnd{Index: msg.GetIndex(), Term: msg.GetLogTerm()}) != identity.NoObjection
+		helps = msg.GetTerm() >= c.env.Term() && len(msg.GetContext()) == 0
 	case raftpb.MsgPreVoteResp, raftpb.MsgVoteResp:
-		return !msg.GetReject() && c.judge(c.lastEntry()) != identity.NoObjection
+		helps = !msg.GetReject()
 	}
-	return false
+	_, last := c.candidateOf(msg)
+	return helps && c.judge(last) != identity.NoObjection
 }
 
 func (c *Census) judge(candidate wal.LogEnd) identity.Objection {
@@ -212,10 +250,12 @@ func (c *Census) turnout() identity.Turnout {
 	return t
 }
 
-// isSilent reports whether a voter may still respond. One that runs an older build never will.
+// isSilent reports whether a voter's response is overdue. One that runs an older build never will.
 func (c *Census) isSilent(id port.MemberID) bool {
 	reads, known := c.formats.Reads(id, format.Census)
-	return id != c.env.ID() && !slices.Contains(c.responded, id) && (reads || !known)
+	at, responded := c.respondedAt[id]
+	recent := responded && c.ticks-at <= c.env.Config().ElectionTicks
+	return id != c.env.ID() && !recent && (reads || !known)
 }
 
 func (c *Census) isVoter(id port.MemberID) bool {

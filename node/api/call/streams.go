@@ -40,11 +40,14 @@ type WatchAuthorizer struct {
 	tokens Tokens
 	token  string
 	login  statemachine.Login
+	// sharedKey is set if the token was verified before format.SigningKeys retired such tokens.
+	sharedKey bool
 }
 
 // NewWatchAuthorizer returns the authorizer for a caller's stream.
 func (g *Admitter) NewWatchAuthorizer(caller Caller) *WatchAuthorizer {
-	return &WatchAuthorizer{g.Tokens, caller.Token, statemachine.Login{Caller: caller.Caller}}
+	login := statemachine.Login{Caller: caller.Caller}
+	return &WatchAuthorizer{tokens: g.Tokens, token: caller.Token, login: login}
 }
 
 // Authorize is the stream's watch.Options.Authorize.
@@ -58,6 +61,7 @@ func (a *WatchAuthorizer) Authorize(v *statemachine.View, key, end []byte, creat
 			return err
 		}
 		a.login.Caller = user
+		a.sharedKey = len(v.TokenKey()) > 0
 	}
 	access := a.login.Access(v)
 	if creating {
@@ -70,5 +74,6 @@ func (a *WatchAuthorizer) Authorize(v *statemachine.View, key, end []byte, creat
 // than the age of its token.
 func (a *WatchAuthorizer) IdentityInvalid(v *statemachine.View) bool {
 	err := v.Access(a.login.Caller).Known()
-	return err != nil && err != rpctypes.ErrGRPCPermissionDenied
+	retired := a.sharedKey && len(v.TokenKey()) == 0
+	return retired || err != nil && err != rpctypes.ErrGRPCPermissionDenied
 }

@@ -54,7 +54,7 @@ func TestSigningKeys_OnlyAPublishedKeyMakesAToken(t *testing.T) {
 	w := newWorld().upgrade()
 	issuer, reader := w.process(1), w.process(2)
 	text := issue(t, issuer, w.view(), "alice")
-	reads(t, issuer, w.view(), text, "alice", nil) // as without a quorum
+	reads(t, issuer, w.view(), text, "alice", nil)
 	reads(t, reader, w.view(), text, "", errInvalid)
 	w.publish(3, 1) // no member
 	reads(t, reader, w.view(), text, "", errInvalid)

@@ -86,8 +86,8 @@ func (s *Simple) sign(v *statemachine.View, content []byte) []byte {
 	return slices.Concat(public[:keyPrefixBytes], ed25519.Sign(s.key.private, s.message(content)))
 }
 
-// verify also accepts this process's key before it is published, so that an operator can log in to
-// a member that has started without a quorum.
+// verify also accepts this process's key before it is published, which takes a moment after the
+// format upgrade.
 func (s *Simple) verify(v *statemachine.View, content, signature []byte) bool {
 	if v.Format() < format.SigningKeys {
 		return hmac.Equal(signature, s.sign(v, content))

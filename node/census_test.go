@@ -110,6 +110,23 @@ func TestCensus_NeverElectsALogWithoutAKnownCommit(t *testing.T) {
 	c.leader().apply(put("afterwards", 0))
 }
 
+// The holder's messages wait for a dial from when the copy's machine was off.
+func TestCensus_WaitsLongerForAConnectedVoter(t *testing.T) {
+	c, holder, copied, lagging := newVolumeSnapshot(t, 1, 1, campaignAtStart)
+	for _, s := range []*testMember{holder, copied, lagging} {
+		s.open()
+	}
+	for _, s := range []*testMember{copied, lagging} {
+		s.turn(func() { s.member.PeerConnected(holder.id, holder.formats) })
+	}
+	c.lose = func(from, _ port.MemberID, _ []byte) bool { return from == holder.id }
+	c.run(3 * time.Second)
+	c.lose = nil
+	if l := c.leader(); l != holder {
+		t.Errorf("member %d is elected without the write", l.id)
+	}
+}
+
 // The leader is frozen, and its successor commits with the member that then returns on a copy.
 func TestCensus_AnOldCopyDoesNotFollowADeposedLeader(t *testing.T) {
 	c := newCluster(t, 3, campaignAtStart)

@@ -24,6 +24,9 @@ type Turnout struct {
 	Voters int
 	// Silent voters have not responded lately, and may yet.
 	Silent int
+	// Connected is set if one of them has shaken hands with this process, and never responded. It
+	// runs, but its response may wait for a dial to this machine from while that was off.
+	Connected bool
 }
 
 // HasQuorum reports whether the voters that are not silent could elect a leader.
@@ -35,7 +38,8 @@ type Objection uint8
 // The objections, from the weakest.
 const (
 	NoObjection Objection = iota
-	// SilentVoter lasts one election timeout: a voter that has not responded may have more.
+	// SilentVoter lasts one election timeout: a voter that has not responded may have more. It lasts
+	// as long as LongerLog for one that is connected.
 	SilentVoter
 	// LongerLog lasts longestLogTimeouts: a voter has more entries, which may be acknowledged.
 	LongerLog
@@ -71,12 +75,13 @@ func (c *Census) Tick(t Turnout, delaysElection bool) {
 
 // Judge returns the strongest objection to a candidate whose log ends at last.
 func (c *Census) Judge(last wal.LogEnd, t Turnout, electionTicks int) Objection {
+	patience := longestLogTimeouts * electionTicks
 	switch {
 	case c.committed.After(last):
 		return LacksCommitted
-	case c.longest.After(last) && c.longestTicks <= longestLogTimeouts*electionTicks:
+	case c.longest.After(last) && c.longestTicks <= patience:
 		return LongerLog
-	case t.Silent > 0 && c.silentTicks < electionTicks:
+	case t.Silent > 0 && c.silentTicks < electionTicks, t.Connected && c.silentTicks < patience:
 		return SilentVoter
 	}
 	return NoObjection

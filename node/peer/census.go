@@ -243,8 +243,10 @@ func (c *Census) turnout() identity.Turnout {
 	voters := c.env.ConfState().GetVoters()
 	t := identity.Turnout{Voters: len(voters)}
 	for _, id := range voters {
-		if c.isSilent(port.MemberID(id)) {
+		if voter := port.MemberID(id); c.isSilent(voter) {
+			_, responded := c.respondedAt[voter]
 			t.Silent++
+			t.Connected = t.Connected || !responded && c.formats.SharesOrigin(voter)
 		}
 	}
 	return t

@@ -235,6 +235,13 @@ func (f *Formats) Reads(id port.MemberID, v format.Version) (reads, known bool) 
 	return reads, reads
 }
 
+// SharesOrigin reports whether a peer has shaken hands with this process, and has data from the same
+// bootstrap or restore.
+func (f *Formats) SharesOrigin(id port.MemberID) bool {
+	handshake, known := f.handshakes[id]
+	return known && handshake.Origin == f.origin()
+}
+
 // commonVersion returns the newest version that all members of the configuration read. It returns 0
 // if the upgrade must wait for a member that has not been active recently.
 func (f *Formats) commonVersion() format.Version {

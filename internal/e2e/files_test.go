@@ -12,6 +12,7 @@ import (
 
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
+	"github.com/detcd/detcd/node/storage/wal"
 )
 
 // putSome puts n keys one after the other, each synced by itself, and returns them.
@@ -144,6 +145,40 @@ func TestSnapshotByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
 	equalMembers(t, c, acked)
 }
 
+// A bit flips in the last acknowledged write. A power loss has left neither a watermark that covers
+// it, nor a later record.
+func TestWALLastWriteChanged_RefusesToStart(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := startCluster(t, 1)
+	m := c.members[0]
+	acked := putSome(t, c, "first", 1)
+	watermark := filepath.Join(m.dir, "member", "snapshot", wal.WatermarkName)
+	before, err := os.ReadFile(watermark)
+	if err != nil && !stockEtcd {
+		t.Fatal(err)
+	}
+	acked["last"] = "the last acknowledged write"
+	put(t, newClient(t, m), "last", acked["last"])
+	m.kill()
+	path, offset := find(t, filepath.Join(m.dir, "member", "wal"), acked["last"])
+	if !stockEtcd {
+		if err := os.WriteFile(watermark, before, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flip(t, path, offset)
+	if stockEtcd {
+		refuses(t, m)
+	} else {
+		refuses(t, m, regexp.QuoteMeta(filepath.Base(path)), "(?i)corrupt")
+	}
+	flip(t, path, offset)
+	m.start()
+	m.awaitServing()
+	equalMembers(t, c, acked)
+}
+
 func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {
 	t.Parallel()
 	ownFiles(t)
@@ -151,12 +186,14 @@ func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {
 	m := c.members[0]
 	acked := putSome(t, c, "torn", 50)
 	garbage := bytes.Repeat([]byte{0xA7, 0x13, 0x5C}, 100)
+	// The frame of an entry of 1,024 bytes: CRC, length, chain, kind and batch.
+	frame := []byte("CRC!\x00\x04\x00\x00prev\x02\x00\x00\x00\x63\x00\x00\x00\x00\x00\x00\x00")
 	for i, tear := range []struct {
 		name string
 		tear func(f *os.File, end int64) error
 	}{
 		{"half a record", func(f *os.File, end int64) error {
-			_, err := f.WriteAt(garbage, end)
+			_, err := f.WriteAt(append(frame, garbage...), end)
 			return err
 		}},
 		{"half a record beyond a hole", func(f *os.File, end int64) error {
@@ -187,6 +224,9 @@ func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {
 		}
 		m.start()
 		m.awaitServing()
+		if n := strings.Count(m.logText(), "discarded the torn tail"); n <= i {
+			t.Errorf("%s: %d discarded tails are logged", tear.name, n)
+		}
 		maps.Copy(acked, putSome(t, c, fmt.Sprintf("after%d", i), 20))
 		equalMembers(t, c, acked)
 	}

@@ -22,6 +22,8 @@ import (
 type walSummary struct {
 	id    wal.Identity
 	batch uint64
+	// commits reports a nonzero commit index, without which a hard state may look torn.
+	commits bool
 }
 
 // LogSummary verifies and summarizes a WAL. It returns nil if the WAL is missing or damaged.
@@ -30,7 +32,7 @@ func LogSummary(s *cluster.Replica, d port.Disk) *walSummary {
 	if err != nil {
 		return nil
 	}
-	return &walSummary{sum.Identity, sum.Batch}
+	return &walSummary{sum.Identity, sum.Batch, sum.Commit > 0}
 }
 
 // addDamageChecks checks every start on damaged disks, and every report of damage.
@@ -56,7 +58,7 @@ func addDamageChecks(in *Injector) {
 				s.MayBeDamaged = true
 			}
 		}
-		if skips.DamagedStart.SkipIf(&in.Counts, hasTailDamage(s), skips.UndetectableDamage) {
+		if skips.DamagedStart.SkipIf(&in.Counts, hasTailDamage(s, d.durableWAL), skips.UndetectableDamage) {
 			s.MayBeDamaged = s.Host.Disk("wal").Clear()
 		}
 		err := openDamaged(s, open)
@@ -80,18 +82,21 @@ func recordDurableWAL(s *cluster.Replica) {
 	}
 }
 
-// hasTailDamage reports whether a WAL has damage beyond its durable watermark. See "Undetected
-// damage" in package wal.
-func hasTailDamage(s *cluster.Replica) bool {
+// hasTailDamage reports whether a WAL has damage beyond its durable watermark that may look torn.
+// A single damaged byte does not. See "Undetected damage" in package wal.
+func hasTailDamage(s *cluster.Replica, durable *walSummary) bool {
 	reach, err := wal.ReadWatermark(s.Host.Disk("snap"))
-	defects := s.Host.Disk("wal").Defects()
-	return err == nil && slices.ContainsFunc(defects, func(d world.Defect) bool {
+	var damagedBytes int64
+	for _, d := range s.Host.Disk("wal").Defects() {
 		if reach == nil {
-			return true
+			return err == nil
 		}
 		last := fmt.Sprintf("wal-%016x%s", reach.Seq, path.Ext(d.File))
-		return d.File > last || d.File == last && d.Off+d.Size > reach.Offset
-	})
+		if d.File > last || d.File == last && d.Off+d.Size > reach.Offset {
+			damagedBytes += d.Size
+		}
+	}
+	return damagedBytes > 1 || damagedBytes == 1 && (durable == nil || !durable.commits)
 }
 
 // openDamaged starts a member on damaged disks. The member must either refuse and change nothing,

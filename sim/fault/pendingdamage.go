@@ -77,11 +77,14 @@ func injectDamageAtRest(in *Injector, f *injection) bool {
 	return true
 }
 
-// Damage restarts a member, and applies h meanwhile. It cuts the power only of an idle member, as
-// damage to a recent write would look like a torn write (see package wal).
+// Damage restarts a member, and applies h meanwhile. A flipped bit must always be detected. For
+// other damage it cuts the power only of an idle member, as zeroes in a recent write would look
+// like a torn write (see package wal).
 func Damage(s *cluster.Replica, h *PendingDamage, powerLoss bool) {
-	h.powerLoss = powerLoss && min(s.Host.FaultFree(), s.Host.Disk("wal").SinceSync()) > IdleAfter(s.Cluster)
 	h.Owed = LogSummary(s, s.Host.Disk("wal").Durable())
+	flips := (h.Kind == FlipLast || h.Kind == FlipAny) && h.Owed != nil && h.Owed.commits
+	idle := min(s.Host.FaultFree(), s.Host.Disk("wal").SinceSync()) > IdleAfter(s.Cluster)
+	h.powerLoss = powerLoss && (flips || idle)
 	DisksOf(s).PendingDamage = h
 	crash(s, h.powerLoss, ", and "+harmTexts[h.Kind])
 }

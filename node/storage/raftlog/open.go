@@ -71,6 +71,11 @@ func (l *Log) Open(found *wal.Opened) error {
 	if err != nil {
 		return fmt.Errorf("open the WAL: %w", err)
 	}
+	if recovered.CutBytes > 0 {
+		l.env.Log(port.Warn, "discarded the torn tail of the WAL: a write that was interrupted",
+			"file", recovered.CutAt.File, "offset", recovered.CutAt.Offset,
+			"bytes", recovered.CutBytes)
+	}
 	l.wal = log
 	l.hardState = recovered.HardState
 	l.durable = recovered.HardState

@@ -91,32 +91,6 @@ func unneeded(t testing.TB, d *world.Disk) (files []string) {
 	return files
 }
 
-func TestOpen_CutsADamagedLastBatch(t *testing.T) {
-	d := world.NewDisk()
-	l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
-	must(t, l.Write(Batch{Entries: entries(1, 2, 1, "kept"), HardState: hard(1, 1, 1)}))
-	start := l.offset
-	must(t, l.Write(Batch{Entries: entries(3, 3, 1, "torn"), HardState: hard(1, 1, 5)}))
-	end, name := l.offset, segmentName(l.seq())
-	for off := start; off < end; off++ {
-		bad := d.Clone()
-		bad.Content(name)[off] ^= 0x80
-		l, r := mustOpen(t, bad, Options{})
-		if got := show(r); got != `hard 1/1/1 1/1/EntryNormal/"kept" 2/1/EntryNormal/"kept"` {
-			t.Fatalf("byte %d: recovered %s", off, got)
-		}
-		if r.CutBytes < 24 || r.CutBytes > end-start {
-			t.Fatalf("byte %d: cut %d bytes of %d", off, r.CutBytes, end-start)
-		}
-		// Life goes on, and the cut is as if the batch had never been.
-		must(t, l.Write(Batch{Entries: entries(3, 1, 2, "new")}))
-		must(t, l.Close())
-		if _, r = mustOpen(t, bad, Options{}); len(r.Entries) != 3 || string(r.Entries[2].Data) != "new" || r.CutBytes != 0 {
-			t.Fatalf("byte %d: then %s, cut %d", off, show(r), r.CutBytes)
-		}
-	}
-}
-
 // A client may store anything, also the bytes of a WAL: they prove nothing about what stands before them.
 func TestOpen_WALBytesInsideATornEntryAreNoProof(t *testing.T) {
 	d := world.NewDisk()
@@ -137,8 +111,8 @@ func TestOpen_WALBytesInsideATornEntryAreNoProof(t *testing.T) {
 		}
 		return nil
 	}))
-	clear(d.Content(last.File)[last.Offset+last.Bytes:]) // the mark is lost
-	clear(d.Content(last.File)[last.Offset:][:8])        // and the beginning of the batch before
+	clear(d.Content(last.File)[last.Offset+last.Bytes:])            // the mark is lost
+	clear(d.Content(last.File)[last.Offset:sectorEnd(last.Offset)]) // and the batch's first sector
 	_, r := mustOpen(t, d, Options{})
 	if r.CutBytes == 0 || len(r.Entries) != 2 {
 		t.Fatalf("cut %d, recovered %d entries", r.CutBytes, len(r.Entries))
@@ -277,14 +251,14 @@ func TestOpen_RefusesAnImpossibleHeader(t *testing.T) {
 func TestOpen_ShortRecordsAreNone(t *testing.T) {
 	for _, k := range []kind{kindEntry, kindSnapshot, kindHardState, kindStart} {
 		d := world.NewDisk()
-		l, want := mustOpen(t, d, Options{SegmentBytes: 4096})
+		l, _ := mustOpen(t, d, Options{SegmentBytes: 4096})
 		l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 		l.enc.begin(k, 0)
 		l.enc.buf = append(l.enc.buf, "short"...)
 		data, _ := l.enc.finish()
 		copy(d.Content(segmentName(1))[l.offset:], data)
-		if _, r := mustOpen(t, d, Options{SegmentBytes: 4096}); show(r) != show(want) || r.CutBytes == 0 {
-			t.Errorf("kind %d: cut %d, recovered %s", k, r.CutBytes, show(r))
+		if _, _, err := Open(d, testID, Options{SegmentBytes: 4096}); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("kind %d: %v", k, err)
 		}
 	}
 }

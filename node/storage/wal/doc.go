@@ -35,7 +35,10 @@
 //	                          complete batch before it.
 //	2 entry     entry type    index u64, term u64, data
 //	3 snapshot  1: log reset  index u64, term u64, conf state
-//	4 hardstate               term u64, vote u64, commit u64
+//	4 hardstate zero sectors  term u64, vote u64, commit u64. It ends every batch but that of
+//	                          a start. sub counts the 512-byte sectors that the batch fills
+//	                          with zeroes. Up to detcd 0.4.0, sub is 0, and an unchanged hard
+//	                          state is omitted.
 //	5 start                   incarnation u64: a process starts, or continues, with it
 //	6 settled
 //
@@ -51,6 +54,11 @@
 //     that exceeds a quarter of its segment starts a new segment, whose header records the batch's
 //     size and is durable first.
 //   - If the WAL ends before the watermark, which is written after the fsync, it is corrupt.
+//   - If the batch's hard state is valid, and no more of its sectors are zero than that record
+//     counts, the whole batch was written. It is corrupt.
+//   - If the hard state is invalid too, etcd's rule applies: the first invalid record is corrupt,
+//     unless one of its sectors is zero, or all bytes from some point in it on.
+//   - If only the end of the commit index is missing, the CRC identifies it, and it is rewritten.
 //   - Otherwise the last batch is torn: its fsync had not returned, so it was never acknowledged.
 //     It is zeroed and synced.
 //
@@ -72,8 +80,8 @@
 //
 // # Undetected damage
 //
-//   - Power fails during writes, and the disk also damages or loses bytes that were synced within
-//     the previous second. The watermark may be older than these bytes, so the damage looks like a
+//   - Power fails during writes, and the disk also returns zeroes for bytes that were synced within
+//     the previous second. The watermark may be older than these bytes, so the WAL equals one with a
 //     torn write. Detecting it would need an fsync of the watermark with each write, which doubles
 //     the cost even on a healthy disk. A cluster's other members have the entries; a single member
 //     loses them.

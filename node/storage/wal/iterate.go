@@ -44,15 +44,21 @@ func ReadIdentity(d port.Disk) (id Identity, incarnation, term uint64, err error
 // no longer needs. It changes nothing, and buffers only entries that the WAL does not yet show as
 // committed. It visits these too, at the end, since they may have been acknowledged. The indexes
 // have a gap where a snapshot replaced part of the log. Replay stops at an error from visit, and
-// returns it. It fails with ErrGone if the WAL starts later.
+// returns it. It fails with ErrGone if the WAL starts later. It may run concurrently with writes.
 func Replay(d port.Disk, after uint64, visit func(*raftpb.Entry) error) error {
-	return ReplayAfter(d, after, LogEnd{}, visit)
+	return replayAfter(d, after, LogEnd{}, true, visit)
 }
 
-// ReplayAfter is Replay for a caller that knows of a committed entry, such as that of the newest
-// snapshot. It omits an uncommitted tail that contradicts that entry.
+// ReplayAfter is Replay for a stopped member, and a caller that knows of a committed entry, such as
+// that of the newest snapshot. It omits an uncommitted tail that contradicts that entry.
 func ReplayAfter(
 	d port.Disk, after uint64, committed LogEnd, visit func(*raftpb.Entry) error,
+) error {
+	return replayAfter(d, after, committed, false, visit)
+}
+
+func replayAfter(
+	d port.Disk, after uint64, committed LogEnd, concurrent bool, visit func(*raftpb.Entry) error,
 ) error {
 	segments, _, err := listSegments(d)
 	if err != nil {
@@ -72,7 +78,7 @@ func ReplayAfter(
 		return fmt.Errorf("%w: entry %d", ErrGone, after+1)
 	}
 	re := &replay{disk: d, segments: segments[first:], readBytes: int64(replayReadBytes.Get()),
-		emit: func(e *raftpb.Entry) error {
+		concurrent: concurrent, emit: func(e *raftpb.Entry) error {
 			if e.GetIndex() <= after {
 				return nil
 			}

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -148,11 +147,8 @@ func (l *Log) repair(re *replay, temps []string) error {
 		return nil
 	}
 	markTornTail.HitIf(re.dirtyEnd > re.end)
-	zeroes := make([]byte, min(cmp.Or(re.scanBytes, scanBytesDefault), re.dirtyEnd-re.end))
-	for offset := re.end; offset < re.dirtyEnd; offset += int64(len(zeroes)) {
-		if _, err := l.file.WriteAt(zeroes[:min(int64(len(zeroes)), re.dirtyEnd-offset)], offset); err != nil {
-			return fmt.Errorf("wal: cut the torn tail of %s: %w", l.name(), err)
-		}
+	if err := l.repairTail(re); err != nil {
+		return err
 	}
 	// Sync before writing anything new. Otherwise a power loss could leave new records among
 	// remnants of the tail, which looks like corruption.
@@ -183,6 +179,9 @@ func (l *Log) startIncarnation() error {
 
 func (re *replay) recovered(incarnation uint64, tornBytes int64) *Recovered {
 	r := &Recovered{Entries: re.entries, Incarnation: incarnation, CutBytes: tornBytes}
+	if tornBytes > 0 {
+		r.CutAt = Position{re.segments[re.current].name(), re.end}
+	}
 	s := &re.state
 	if s.hasHardState {
 		term, vote, commit := s.term, s.vote, s.commit

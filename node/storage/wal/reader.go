@@ -110,16 +110,25 @@ var zeroBlock [1 << 10]byte
 
 const zeroBlockSlack = 16
 
-// scanTail scans from off, where no record could be read, to the end of the segment, in reads of
-// scanBytes. dirtyEnd is the offset after the last nonzero byte, or off if there is none.
-// hasLaterBatch reports a valid record of a batch after the given one.
-func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd int64, hasLaterBatch bool, err error) {
-	dirtyEnd = off
+// tail describes the rest of a segment, from an offset at which no record could be read.
+type tail struct {
+	// dirtyEnd is the offset after the last nonzero byte, or the tail's start if there is none.
+	dirtyEnd int64
+	// last is the hard state that ends the unfinished batch, if that record is valid.
+	last *frame
+	// hasLaterBatch reports a valid record of a later batch.
+	hasLaterBatch bool
+}
+
+// scanTail scans from off to the end of the segment, in reads of scanBytes. batch is the number of
+// the unfinished batch.
+func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (t tail, err error) {
+	t.dirtyEnd = off
 	buf := make([]byte, max(0, min(scanBytes+frameBytes, r.size-off)))
 	for blockStart := off; blockStart < r.size; blockStart += scanBytes {
 		b := buf[:min(int64(len(buf)), r.size-blockStart)]
 		if err := r.readFull(b, blockStart); err != nil {
-			return 0, false, err
+			return t, err
 		}
 		for i := 0; i < len(b) && int64(i) < scanBytes; i += 8 {
 			if len(b)-i >= len(zeroBlock) && bytes.Equal(b[i:i+len(zeroBlock)], zeroBlock[:]) {
@@ -133,24 +142,32 @@ func (r *reader) scanTail(off int64, batch uint64, scanBytes int64) (dirtyEnd in
 			}
 			for j, c := range word {
 				if c != 0 {
-					dirtyEnd = blockStart + int64(i+j) + 1
+					t.dirtyEnd = blockStart + int64(i+j) + 1
 				}
 			}
-			if hasLaterBatch || len(b)-i < frameBytes {
+			if t.hasLaterBatch || len(b)-i < frameBytes {
 				continue
 			}
 			pos := blockStart + int64(i)
 			f, plausible := parseFrame(b[i:], r.size-pos)
 			// A batch takes at least one frame, which bounds the batch numbers in a segment.
-			if !plausible || f.batch <= batch || f.batch-batch > uint64(r.size)/frameBytes {
+			later := f.batch > batch && f.batch-batch <= uint64(r.size)/frameBytes
+			last := f.batch == batch && f.kind == kindHardState
+			if !plausible || !later && !last {
 				continue
 			}
-			if hasLaterBatch, err = r.verifyCRC(pos, &f); err != nil {
-				return 0, false, err
+			valid, err := r.verifyCRC(pos, &f)
+			if err != nil {
+				return t, err
+			}
+			t.hasLaterBatch = valid && later
+			if valid && last {
+				f.offset = pos
+				t.last = new(f)
 			}
 		}
 	}
-	return dirtyEnd, hasLaterBatch, nil
+	return t, nil
 }
 
 // verifyCRC checks the CRC of the record at off without keeping its bytes.

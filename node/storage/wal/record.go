@@ -16,7 +16,7 @@ const (
 	kindHeader    kind = 1 + iota // first record of a segment, and only there
 	kindEntry                     // index, term, data; sub is raft's entry type
 	kindSnapshot                  // index, term, conf state; sub is 1 if it resets the log
-	kindHardState                 // term, vote, commit
+	kindHardState                 // term, vote, commit; sub counts its batch's zero sectors
 	kindStart                     // incarnation
 	kindSettled                   // no payload; proves that all earlier records were synced
 	kindEnd
@@ -24,6 +24,7 @@ const (
 
 const (
 	frameBytes         = 24
+	kindOffset         = 12 // in a frame
 	entryFixedBytes    = 16
 	snapshotFixedBytes = 16
 	hardStateBytes     = 24
@@ -45,8 +46,9 @@ func recordBytes(n int) int64 { return frameBytes + padded(n) }
 
 func padded(n int) int64 { return (int64(n) + 7) &^ 7 }
 
-// batchBytes returns an upper bound on the on-disk size of the batches.
-func batchBytes(batches []Batch) (n int64) {
+// batchBytes returns an upper bound on the on-disk size of the batches. hadHardState reports that
+// the WAL has a hard state already.
+func batchBytes(batches []Batch, hadHardState bool) (n int64) {
 	hasHardState := false
 	for i := range batches {
 		b := &batches[i]
@@ -59,9 +61,9 @@ func batchBytes(batches []Batch) (n int64) {
 		if b.Incarnation != 0 {
 			n += recordBytes(startBytes)
 		}
-		hasHardState = hasHardState || b.HardState != nil
+		hasHardState = hasHardState || b.HardState != nil || b.Snapshot != nil
 	}
-	if hasHardState {
+	if hasHardState || hadHardState && n > 0 {
 		n += recordBytes(hardStateBytes)
 	}
 	return n
@@ -95,7 +97,7 @@ func (e *encoder) begin(k kind, sub uint16) {
 	e.seal(0)
 	e.recordStart = len(e.buf)
 	var f [frameBytes]byte
-	f[12] = byte(k)
+	f[kindOffset] = byte(k)
 	order.PutUint16(f[14:], sub)
 	order.PutUint64(f[16:], e.batch)
 	e.buf = append(e.buf, f[:]...)
@@ -152,7 +154,8 @@ func (e *encoder) snapshot(m *SnapshotMark, reset bool) {
 }
 
 func (e *encoder) hardState(term, vote, commit uint64) {
-	e.begin(kindHardState, 0)
+	e.seal(0)
+	e.begin(kindHardState, e.zeroSectors())
 	e.buf = order.AppendUint64(e.buf, term)
 	e.buf = order.AppendUint64(e.buf, vote)
 	e.buf = order.AppendUint64(e.buf, commit)

@@ -24,6 +24,8 @@ type replay struct {
 	// emit, if not nil, receives the committed entries in order. They are then not kept.
 	emit    func(*raftpb.Entry) error
 	salvage bool // see reader.salvage
+	// concurrent is set beside a running writer, whose last batch changes between two reads.
+	concurrent bool
 	// readErr is the error that stopped a salvage in the previous segment, if any.
 	readErr error
 	// fits is Options.Fits. It is called with entryBytes, and fitsErr is its result.
@@ -52,6 +54,9 @@ type replay struct {
 	end      int64     // offset of the next record
 	chain    uint32    // CRC of the record before end
 	dirtyEnd int64     // the bytes in [end, dirtyEnd) must be zeroed
+	// completedCommit, if not nil, must be written at completedAt. See completeCommit.
+	completedCommit []byte
+	completedAt     int64
 }
 
 // entrySlot holds an entry and the fields it points to, so that 64 entries cost one allocation.
@@ -239,6 +244,9 @@ func (re *replay) replayRecords(r *reader, s *segment, off int64) (stopOffset in
 	chain := re.syncedCRC
 	for {
 		rec, ok, err := r.record(off)
+		if err == nil && !ok && re.current == len(re.segments)-1 {
+			rec, ok, err = re.completeCommit(r, off)
+		}
 		re.readErr = nil
 		if err != nil && re.salvage && re.current < len(re.segments)-1 {
 			re.readErr, err = err, nil // it may be the unused tail; the next header decides
@@ -383,21 +391,30 @@ func (re *replay) checkTail(r *reader, stopOffset int64) error {
 		markEndsWithSettled.Hit()
 		chain = re.pending[i].crc // a settled record counts even if its batch was never written
 	}
-	dirtyEnd, hasLaterBatch, err := r.scanTail(stopOffset, re.batch+1, cmp.Or(re.scanBytes, scanBytesDefault))
+	t, err := r.scanTail(stopOffset, re.batch+1, cmp.Or(re.scanBytes, scanBytesDefault))
 	if err != nil {
 		return err
 	}
-	if hasLaterBatch {
+	if t.hasLaterBatch {
 		markLaterBatch.Hit()
 		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record of batch %d, though a later batch follows", re.batch+1)}
 	}
-	if maxBytes := re.maxTornBytes(end); dirtyEnd-end > maxBytes {
+	if maxBytes := re.maxTornBytes(end); t.dirtyEnd-end > maxBytes {
 		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record, and %d bytes that are not zero, more than one write can leave (%d)",
-			dirtyEnd-end, maxBytes)}
+			t.dirtyEnd-end, maxBytes)}
+	}
+	torn, err := r.isTorn(end, stopOffset, t)
+	if err != nil {
+		return err
+	}
+	if !torn && !re.concurrent {
+		markDamagedLastBatch.Hit()
+		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf(
+			"a record of batch %d is damaged, though it was written completely", re.batch+1)}
 	}
 	re.end = end
 	re.chain = chain
-	re.dirtyEnd = dirtyEnd
+	re.dirtyEnd = t.dirtyEnd
 	return nil
 }
 

@@ -88,8 +88,9 @@ type Recovered struct {
 	// Empty reports that nothing was ever written: the member is new, or crashed before its first
 	// Write. None reports that there is no segment.
 	Empty, None bool
-	// CutBytes is the size of the discarded torn tail; 0 after a clean shutdown.
+	// CutBytes is the size of the discarded torn tail; 0 after a clean shutdown. CutAt is its start.
 	CutBytes int64
+	CutAt    Position
 }
 
 // Options tune a Log.
@@ -154,7 +155,7 @@ func (l *Log) Write(batches ...Batch) error {
 	if l.err != nil {
 		return l.err
 	}
-	size := batchBytes(batches)
+	size := batchBytes(batches, l.state.hasHardState)
 	if size == 0 {
 		return nil
 	}
@@ -175,7 +176,7 @@ var (
 
 // encode applies the batches to the state, and encodes the changes.
 func (l *Log) encode(batches []Batch) {
-	var hard *raftpb.HardState
+	hasHardState := false
 	for i := range batches {
 		b := &batches[i]
 		if b.Incarnation > l.incarnation {
@@ -196,10 +197,11 @@ func (l *Log) encode(batches []Batch) {
 		}
 		if h := b.HardState; h != nil {
 			l.mustBeValid(l.state.setHardState(h.GetTerm(), h.GetVote(), h.GetCommit()))
-			hard = h
+			hasHardState = true
 		}
 	}
-	if hard != nil {
+	// Even an unchanged hard state ends the batch, as its record shows that the write was complete.
+	if hasHardState || l.state.hasHardState && len(l.enc.buf) > 0 {
 		l.enc.hardState(l.state.term, l.state.vote, l.state.commit)
 	}
 }

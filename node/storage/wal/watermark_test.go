@@ -158,10 +158,7 @@ func TestOpen_RefusesALogThatEndsBeforeTheWatermark(t *testing.T) {
 	for off := last; off < last+600; off += 7 { // any bit of the last batch
 		bad := d.Clone()
 		bad.Content(file)[off] ^= 4
-		refused(t, fmt.Sprint("flip at ", off), bad, &watermark, file, "ends here")
-		if _, r := mustOpen(t, bad, Options{}); len(r.Entries) != 19 {
-			t.Fatalf("without a reach, this is a torn tail: %s", show(r))
-		}
+		refused(t, fmt.Sprint("flip at ", off), bad, &watermark, file, "is damaged")
 	}
 	for _, from := range []int64{0, 200, 800, last} { // from the header on, within, and on the border of a batch
 		zeroed := d.Clone()
@@ -203,6 +200,7 @@ func TestOpen_RefusesWhatNoTornWriteLeaves(t *testing.T) {
 	}
 	short := d.Clone()
 	copy(short.Content(file)[last:last+2000], garbage)
+	clear(short.Content(file)[last:sectorEnd(last)])
 	if _, r := mustOpen(t, short, Options{}); len(r.Entries) != 19 || r.CutBytes < 1900 {
 		t.Errorf("as much garbage as a write can leave: cut %d, %s", r.CutBytes, show(r))
 	}
@@ -226,7 +224,7 @@ func TestOpen_CutsALargeTornBatch(t *testing.T) {
 	for i, bytes := range []int{5 << 10, 100 << 10} {
 		must(t, l.Write(Batch{Entries: []*raftpb.Entry{entry(uint64(i)+2, 1, strings.Repeat("large", bytes/5))}}))
 		torn := d.Clone()
-		torn.Content(segmentName(l.seq()))[l.syncedEnd-1000] ^= 1
+		clear(torn.Content(segmentName(l.seq()))[sectorEnd(l.syncedEnd-2000):][:sectorBytes])
 		_, r := mustOpen(t, torn, Options{})
 		if len(r.Entries) != i+1 || r.CutBytes < int64(bytes) {
 			t.Fatalf("%d bytes: recovered %d entries, cut %d", bytes, len(r.Entries), r.CutBytes)

@@ -38,7 +38,7 @@ var (
 	UnsafeOldCopy = exemption("unsafe old copy",
 		"an undetectable copy could break a promise, and is withheld")
 	UndetectableDamage = exemption("undetectable damage",
-		"the WAL's last second looks torn; the whole WAL is lost")
+		"zeroes in the WAL's last second look torn; the whole WAL is lost")
 )
 
 // A safety check is skipped or relaxed.

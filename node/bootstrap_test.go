@@ -13,6 +13,7 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/identity"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
@@ -88,32 +89,36 @@ func TestUninitialized_FoundersStartInAnyOrder(t *testing.T) {
 	}
 }
 
-// A minority that never comes does not keep the others from founding the cluster, and a minority alone founds nothing.
-func TestUninitialized_AMajorityBootstraps(t *testing.T) {
+func TestUninitialized_AnEmptyClusterWaitsForAllInitialMembers(t *testing.T) {
 	for _, n := range []int{2, 3, 4, 5} {
 		c := newSeats(t, n, nil)
-		for _, s := range c.members[:n/2] {
+		early, late := c.members[:n-1], c.members[n-1]
+		for _, s := range early {
 			s.open()
 		}
 		c.run(time.Minute)
-		for _, s := range c.members[:n/2] {
+		awaited := "waiting for " + c.peer(late.id).Name
+		for _, s := range early {
 			if !s.newlyBorn() || s.failed != nil {
-				t.Fatalf("%d of %d members have founded a cluster", n/2, n)
+				t.Fatalf("%d of %d members have founded a cluster", n-1, n)
 			}
-			if got := len(s.lines[port.Warn]); got < 1 || got > 4 {
-				t.Errorf("in a minute of waiting it warned %d times: %q", got, s.lines[port.Warn])
+			warnings := s.lines[port.Warn]
+			if len(warnings) < 1 || len(warnings) > 4 || !strings.Contains(warnings[0], awaited+" (") {
+				t.Errorf("in a minute of waiting it warned %q", warnings)
+			}
+			if got := s.member.Status().Awaited; !strings.HasPrefix(got, awaited+":") {
+				t.Errorf("its status says %q", got)
 			}
 		}
-		c.members[n/2].open()
-		c.members[0].apply(put("a", 0))
+		late.open()
+		early[0].apply(put("a", 0))
 	}
 }
 
 // An uninitialized member takes no part in raft, whatever it is sent.
 func TestUninitialized_IsSilentUntilItIsDecided(t *testing.T) {
 	c := newSeats(t, 3, nil)
-	c.testMember(1).open()
-	c.testMember(2).open()
+	c.bootstrapWith(c.members[:2]...)
 	c.elect(1)
 	late := c.testMember(3)
 	c.lose = func(from, to port.MemberID, payload []byte) bool {
@@ -231,8 +236,7 @@ func TestBootstrap_ALateMemberAppliesAllOrNone(t *testing.T) {
 		c.Limits.AppendBytes = 1
 		c.Limits.AppendsInFlightBytes = 1
 	})
-	c.testMember(2).open()
-	c.testMember(3).open()
+	c.bootstrapWith(c.members[1:]...)
 	c.leader().apply(put("k", 0))
 	late := c.testMember(1)
 	late.open()
@@ -242,4 +246,22 @@ func TestBootstrap_ALateMemberAppliesAllOrNone(t *testing.T) {
 		}
 		return late.holds("k")
 	})
+}
+
+// bootstrapWith starts only the given initial members, in a history that lacks the others. A
+// restore begins such a history, and version 0.4.0 did so with empty disks too.
+func (c *cluster) bootstrapWith(founders ...*testMember) {
+	g := identity.Genesis{Epoch: 1}
+	for _, s := range founders {
+		s.open()
+		disk := membership.NewDiskID(s.member.env.Config())
+		g.Founders = append(g.Founders, identity.Founder{Member: s.id, Disk: disk})
+	}
+	c.run(tick / 2)
+	for i, s := range founders {
+		peer := g.Founders[(i+1)%len(founders)]
+		resp := membership.ProbeResp{RunID: s.member.env.Config().RunID,
+			Lineage: membership.Lineage{Initialized: true, Disk: peer.Disk, Genesis: g}}
+		s.receive(peer.Member, resp.Encode())
+	}
 }

@@ -108,9 +108,7 @@ func TestVersions_ARaiseThatIsDroppedIsNotNeeded(t *testing.T) {
 func TestVersions_ANewClusterServesInTheNewestFormat(t *testing.T) {
 	for _, started := range []int{3, 4, 5} {
 		c := newSeats(t, 5, nil)
-		for _, s := range c.members[:started] {
-			s.open()
-		}
+		c.bootstrapWith(c.members[:started]...)
 		l := c.leader()
 		c.until("it serves", func() bool { return l.member.machine.ClusterVersion() != "" })
 		if got := l.member.machine.Format(); got != format.Newest {

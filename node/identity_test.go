@@ -28,7 +28,7 @@ func (s *testMember) fillKeys() {
 	s.c.run(time.Second)
 }
 
-// Two members lose their disks and bootstrap again while the third is down.
+// Two members lose their disks, and begin another history while the third is down.
 func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 	for name, upgraded := range map[string]bool{"new cluster": false, "upgraded cluster": true} {
 		t.Run(name, func(t *testing.T) {
@@ -51,8 +51,8 @@ func TestHistory_ASecondBootstrapLeavesTheSurvivorAlone(t *testing.T) {
 			survivor.kill()
 			for _, s := range c.members[1:] {
 				s.wipe()
-				s.open()
 			}
+			c.bootstrapWith(c.members[1:]...)
 			for range 50 { // a longer log than the survivor's
 				c.leader().apply(put("new", 0))
 			}
@@ -115,9 +115,7 @@ func TestAdmission_APendingVoterDoesNotMakeUpForARemovedOne(t *testing.T) {
 
 func TestAdmission_ALateFounderCountsOnceItHasStarted(t *testing.T) {
 	c := newSeats(t, 5, nil)
-	for _, s := range c.members[:3] {
-		s.open()
-	}
+	c.bootstrapWith(c.members[:3]...)
 	l := c.elect(1)
 	l.changed(logentry.Remove, 3)
 	l.fillKeys()

@@ -10,20 +10,22 @@ import (
 // deletes the segments in --wal-dir. Their first starts end just after they have created a WAL.
 func TestLineage_DoesNotOutliveItsWAL(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	survivor := c.elect(1)
-	survivor.fillKeys()
-	old := survivor.member.Status().HistoryID
-	survivor.kill()
-	for _, s := range c.members[1:] {
+	first := c.elect(1)
+	first.fillKeys()
+	old := first.member.Status().HistoryID
+	for _, s := range c.members {
+		s.kill()
+	}
+	for _, s := range c.members {
 		left := s.wipe().Content(identity.Name)
 		s.disk.Put(identity.Name, left)
 		s.open()
 		s.kill()
 	}
-	for _, s := range c.members[1:] {
+	for _, s := range c.members {
 		s.open()
 	}
 	if l := c.leader(); l.member.Status().HistoryID == old {
-		t.Errorf("empty members have founded the survivor's history again")
+		t.Errorf("empty members have founded the old history again")
 	}
 }

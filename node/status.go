@@ -79,6 +79,8 @@ type Status struct {
 	// cluster id. It is 0 until the log is initialized, and if the cluster began before data format
 	// 13.
 	HistoryID uint64
+	// Awaited is membership.Bootstrap.Awaited, or "" once the log is initialized.
+	Awaited string
 	// ForeignPeers lists the peers that recently sent messages of another cluster history.
 	ForeignPeers []port.MemberID
 	// Corrupt reports that this member's state differs from its peers': an alarm names it, or it
@@ -111,6 +113,10 @@ func (m *Member) Status() Status {
 	applied, _ := m.machine.Applied()
 	pinned, oldest := m.machine.PinnedViews()
 	snapshotsFailed, overdue := m.storage.SnapshotFailures()
+	awaited := ""
+	if m.bootstrap != nil {
+		awaited = m.bootstrap.Awaited()
+	}
 	return Status{
 		ID:        m.env.ID(),
 		ClusterID: m.env.Config().ClusterID,
@@ -119,6 +125,7 @@ func (m *Member) Status() Status {
 		ExpectsLeader:    m.leaderWait.Expected(),
 		Learner:          m.isLearner(),
 		HistoryID:        uint64(m.history.ID()),
+		Awaited:          awaited,
 		ForeignPeers:     m.history.Foreign(),
 		Committed:        m.raft.BasicStatus().GetCommit(),
 		Applied:          applied,

@@ -18,8 +18,7 @@ func strand(c *cluster) *testMember {
 	s.open()
 	c.run(5 * time.Second) // without pre-vote, its term rises
 	s.kill()
-	c.testMember(1).open()
-	c.testMember(2).open()
+	c.bootstrapWith(c.members[:2]...)
 	c.elect(1).apply(put("before", 0))
 	return s
 }
@@ -79,8 +78,7 @@ func TestStranded_AMemberWithDataKeepsItsHistory(t *testing.T) {
 	c.testMember(2).wipe()
 	c.run(time.Second)
 	c.config.KnownFormat = 0
-	c.testMember(1).open()
-	c.testMember(2).open()
+	c.bootstrapWith(c.members[:2]...)
 	c.elect(1).apply(put("second", 0))
 	s.open()
 	c.run(10 * time.Second)

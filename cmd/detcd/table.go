@@ -123,8 +123,8 @@ var flagTable = []spec{
 		help: "Members to bootstrap or join a cluster with, as comma-separated NAME=PEER_URL " +
 			"pairs. If empty, this member bootstraps a single-member cluster."},
 	{group: groupClustering, name: "initial-cluster-state", kind: kindState, def: "new",
-		help: "'new' to bootstrap a cluster, or 'existing' to join one. Set 'existing' after the " +
-			"bootstrap, so that members that lose their disks cannot form a second cluster."},
+		help: "'new' to bootstrap a cluster, or 'existing' to join one. A bootstrap " +
+			"without data needs all initial members. 'existing' forbids it."},
 	{group: groupClustering, name: "initial-cluster-token", kind: kindString, def: "etcd-cluster",
 		field: "InitialClusterToken",
 		help: "Token from which cluster and member IDs are derived at bootstrap. Use a unique " +

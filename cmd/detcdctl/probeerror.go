@@ -45,6 +45,8 @@ func (pr *prober) explain(err error, timeout time.Duration) *probeError {
 		errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrInvalidAuthToken)
 	reason, broken := connectionError(err)
 	switch {
+	case inspectpb.AwaitingReason(err) != "":
+		e.reason, e.advice, _ = strings.Cut("it is "+inspectpb.AwaitingReason(err), ". ")
 	case errors.Is(err, inspectpb.ErrStarting):
 		e.reason = "it is starting, and cannot authenticate clients without quorum"
 		e.advice = "Start the members that are down."

@@ -55,7 +55,7 @@ spec:
   # To scale up, run `detcdctl member add`, extend --initial-cluster, and add
   # --initial-cluster-state=existing, so that new pods never bootstrap: see docs/maintenance.md.
   replicas: 3
-  # Readiness requires quorum, so the pods must start together.
+  # A bootstrap needs all pods, and readiness a quorum, so the pods must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels

@@ -10,18 +10,17 @@ import (
 	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
-// A cluster whose third machine never came up has users, membership changes and backups.
+// A cluster whose third machine failed at once has users, membership changes and backups.
 func TestAbsentInitialMember_HoldsNothingUp(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
 	backups := t.TempDir()
 	c := newCluster(t, 3, "--backup-to", "file://"+filepath.ToSlash(backups))
+	c.startAll()
 	absent := c.members[2]
+	absent.kill()
 	c.members = c.members[:2]
-	for _, m := range c.members {
-		m.start()
-	}
 	c.awaitServing()
 	acked := putSome(t, c, "k", 5)
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())

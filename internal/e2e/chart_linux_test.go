@@ -168,7 +168,8 @@ func TestChart_NeverASecondCluster(t *testing.T) {
 			"stop $pid0; rm -r volume-etcd-0", start(3, password+"tulip", 0),
 		},
 		"install in order": {
-			start(3, "", 0), "logs 0 'starting member'", start(3, "", 1), write, start(3, "", 2),
+			start(3, "", 0), "logs 0 'starting member'", start(3, "", 1),
+			"logs 0 'waiting for etcd-2'", start(3, "", 2), write,
 		},
 		"install with pod 0 last": {
 			start(3, autoTLS, 1, 2), "waits 1 'etcd-0 does not answer'",

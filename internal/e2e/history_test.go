@@ -50,8 +50,37 @@ func (m *member) awaitMetricLine(pattern string) (line string) {
 	return line
 }
 
-// All members go down, and two lose their disks. They bootstrap an empty cluster with the same ids.
-// The survivor must keep its data when it meets them, and the cluster is recovered from it.
+// All members go down, and two lose their disks. They wait for the third, which then refuses them.
+func TestWipedMajority_BootstrapsNoEmptyCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	c := startCluster(t, 3)
+	acked := putSome(t, c, "old", 50)
+	equalMembers(t, c, acked)
+	c.kill()
+	survivor, wiped := c.members[0], c.members[1:]
+	for _, m := range wiped {
+		noError(t, os.RemoveAll(m.dir))
+		m.start()
+	}
+	for _, m := range wiped {
+		awaitLine(t, m, "waiting for m0 (") // after five election timeouts
+	}
+	survivor.start()
+	for _, m := range wiped {
+		m.awaitExit(suite.Timeout())
+		awaitLine(t, m, "has already been bootstrapped")
+	}
+	survivor.kill()
+	survivor.flags = append(survivor.flags, "--force-new-cluster")
+	c.members = c.members[:1]
+	c.startAll()
+	equalMembers(t, c, acked)
+}
+
+// All members start with empty disks, and bootstrap an empty cluster with the same ids. Then one
+// gets its disk back. It must keep its data, and the cluster is recovered from it.
 func TestSecondBootstrap_LeavesTheSurvivorItsData(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
@@ -72,9 +101,11 @@ func TestSecondBootstrap_LeavesTheSurvivorItsData(t *testing.T) {
 				m.kill()
 				noError(t, os.RemoveAll(m.dir))
 			}
-			for _, m := range empty.members {
-				m.start()
-			}
+			noError(t, os.Rename(survivor.dir, survivor.dir+".away"))
+			c.startAll()
+			survivor.kill()
+			noError(t, os.RemoveAll(survivor.dir))
+			noError(t, os.Rename(survivor.dir+".away", survivor.dir))
 			empty.awaitServing()
 			stray := putThrough(t, newClient(t, empty.members...), "new", 20)
 

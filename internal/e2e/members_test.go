@@ -181,20 +181,20 @@ func TestMembers_WhoWasNotAddedIsToldWhatTheClusterHas(t *testing.T) {
 	}
 }
 
-// With empty disks, two of three initial members that reach nobody else can't tell that this is not
-// their first start. docs/install.md advises the flag that tells them.
+// If all disks are empty, the initial members can't tell that this is not their first start.
+// docs/production.md advises the flag that tells them.
 func TestMembers_InitialMembersThatAreToldOfTheClusterFoundNoSecondOne(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	two := newCluster(t, 3).members[:2]
-	for _, m := range two {
+	all := newCluster(t, 3).members
+	for _, m := range all {
 		m.flags = append(m.flags, "--initial-cluster-state=existing")
 		m.start()
 	}
-	for _, m := range two {
+	for _, m := range all {
 		awaitLine(t, m, "waiting to join the cluster")
 	}
-	for _, m := range two {
+	for _, m := range all {
 		if status, err := m.status(); err == nil {
 			t.Errorf("%s serves: %v", m.name, status)
 		}
@@ -214,10 +214,10 @@ func TestMembers_WhoseFlagsDifferIsToldWhich(t *testing.T) {
 	for _, m := range c.members {
 		m.start()
 	}
-	c.members = c.others(filesMissing)
-	c.awaitServing()
 	defer filesMissing.kill()
-	awaitLine(t, filesMissing, "peers belong to a different cluster than this member", `--initial-cluster-token differs: it is \"another\" here`)
+	const mismatch = "peers belong to a different cluster than this member"
+	awaitLine(t, filesMissing, mismatch, `--initial-cluster-token (\"another\" here) differs`)
+	awaitLine(t, c.members[0], mismatch, filesMissing.peerURL())
 
 	other := startCluster(t, 1)
 	one, _ := other.addMember(other.members[0], true)

@@ -45,7 +45,7 @@ func TestStart_AHealthyMemberKnowsTheClusterVersion(t *testing.T) {
 	}
 }
 
-// A member whose cluster has no majority yet waits, says what for, and tells the service manager that it is ready only when it serves.
+// A member whose peers have not started waits, says what for, and tells the service manager that it is ready only when it serves.
 func TestStart_WaitsForTheOthers(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
@@ -54,7 +54,7 @@ func TestStart_WaitsForTheOthers(t *testing.T) {
 	early := c.members[0]
 	manager := manage(t, early, processtest.SocketDir(t))
 	early.start()
-	awaitLine(t, early, `"level":"warn"`, "waiting for more peers to respond; check that they are running and reachable")
+	awaitLine(t, early, `"level":"warn"`, "an empty cluster needs all its initial members")
 	if text := early.logText(); strings.Contains(text, "ready to serve client requests") {
 		t.Errorf("it serves without a majority:\n%s", text)
 	}

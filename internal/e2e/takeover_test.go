@@ -204,7 +204,7 @@ func TestGuard_MovesAtTheFirstStart(t *testing.T) {
 		os.WriteFile(snap, []byte(datadir.GuardText), 0o600)))
 	m.start()
 	eventually(t, "it waits for its peers", func() error {
-		if !strings.Contains(m.logText(), "waiting for more peers to respond") {
+		if !strings.Contains(m.logText(), "an empty cluster needs all its initial members") {
 			return errors.New("not in its log")
 		}
 		return nil

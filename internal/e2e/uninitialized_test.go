@@ -3,7 +3,9 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"io"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -123,26 +125,67 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 	equalMembers(t, c, acked)
 }
 
-// Of a new cluster of three, two are enough to begin; the third comes when it comes.
+// The third machine of a new cluster starts late. etcd serves meanwhile. detcd waits, and names it.
 func TestLateMember_JoinsAndIsWorthAsMuchAsTheOthers(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	c := newCluster(t, 3)
-	late := c.members[2]
-	for _, m := range c.members[:2] {
+	early, late := c.members[:2], c.members[2]
+	probes := "http://" + freeAddress(t)
+	early[0].flags = append(early[0].flags, "--listen-metrics-urls", probes)
+	for _, m := range early {
 		m.start()
 	}
-	for _, m := range c.members[:2] {
-		m.awaitServing()
+	if stockEtcd {
+		early[0].awaitServing()
+	} else {
+		const awaited, wayOut = "waiting for m2", "#if-an-initial-member-is-missing"
+		awaitLine(t, early[1], awaited+" ("+late.peerURL(), wayOut)
+		early[0].awaitTop(awaited, wayOut)
+		for _, path := range []string{"/readyz", "/health"} {
+			response := must[*http.Response](t)(http.Get(probes + path))
+			body := string(must[[]byte](t)(io.ReadAll(response.Body)))
+			noError(t, response.Body.Close())
+			if response.StatusCode == http.StatusOK || !strings.Contains(body, awaited) ||
+				!strings.Contains(body, wayOut) {
+				t.Errorf("%s responds %s: %s", path, response.Status, body)
+			}
+		}
 	}
-	acked := putThrough(t, newClient(t, c.members[:2]...), "early", 50)
 	late.start()
-	late.awaitServing()
+	c.awaitServing()
+	acked := putThrough(t, newClient(t, early...), "early", 50)
 	c.members[0].kill()
 	maps.Copy(acked, putThrough(t, newClient(t, c.members[1:]...), "later", 20))
 	late.kill()
 	late.start()
 	c.members[0].start()
+	c.awaitServing()
+	equalMembers(t, c, acked)
+}
+
+// The third machine never comes. The operator follows "If an initial member is missing".
+func TestMissingInitialMember_IsLeftOutAndAddedLater(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	c := newCluster(t, 3)
+	c.members = c.members[:2]
+	for _, m := range c.members {
+		m.start()
+	}
+	for _, m := range c.members {
+		awaitLine(t, m, "#if-an-initial-member-is-missing")
+	}
+	c.kill()
+	for _, m := range c.members {
+		noError(t, os.RemoveAll(m.dir))
+		m.flags = append(m.flags, "--initial-cluster", initialCluster(c.members))
+	}
+	c.startAll()
+	acked := putSome(t, c, "k", 5)
+	added, _ := c.addMember(c.members[0], false)
+	added.start()
 	c.awaitServing()
 	equalMembers(t, c, acked)
 }
@@ -156,7 +199,7 @@ func TestLoneInitialMember_WaitsAndSaysWhatFor(t *testing.T) {
 	lone := c.members[0]
 	lone.start()
 	eventually(t, "it says what it waits for", func() error {
-		if !strings.Contains(lone.logText(), "waiting for more peers to respond") {
+		if !strings.Contains(lone.logText(), "an empty cluster needs all its initial members") {
 			return fmt.Errorf("not in its log:\n%s", lone.logTail())
 		}
 		return nil

@@ -71,6 +71,9 @@ func (s *instance) admit(method string) error {
 		return inspectpb.ErrStarting
 	}
 	status := s.driver.Status()
+	if status.Awaited != "" {
+		return inspectpb.ErrAwaiting(status.Awaited)
+	}
 	v := s.driver.View()
 	defer v.Release()
 	if status.Failed != nil || status.Applied < status.Committed || !s.canAuthenticate(v) {

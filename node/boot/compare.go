@@ -103,6 +103,12 @@ func (f *Flags) DiagnoseBootstrap(others Others, ident Identity, empty bool) str
 		for _, u := range p.PeerURLs {
 			cluster, members, err := others.FetchMemberList(u)
 			switch {
+			case err != nil && cluster != 0 && cluster != ident.Cluster:
+				// A peer that waits for this member has no member list yet.
+				return fmt.Sprintf("%s belongs to cluster %x, but the local flags define cluster "+
+					"%x: --initial-cluster or --initial-cluster-token (%q here) differs. All "+
+					"initial members need the same, and an empty data directory after a change",
+					u, cluster, ident.Cluster, f.InitialClusterToken)
 			case err != nil:
 			case slices.ContainsFunc(members, isLostSelf):
 				return fmt.Sprintf("%s belongs to cluster %x, in which this member has "+

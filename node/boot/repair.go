@@ -170,17 +170,17 @@ func (s *Start) maybeRepair(self port.MemberID, cluster uint64, damage error) (*
 	}
 }
 
-// checkMounted refuses a repair while a disk is not mounted. Its data may be intact, and the new
-// data would go to another disk.
+// checkMounted refuses a new member while a disk is not mounted. The old one's data may be intact,
+// and the new data would go to another disk.
 func (s *Start) checkMounted() error {
 	for _, dir := range []string{s.DataDir, s.WALDir} {
 		if dir == "" || s.MissingMount == nil {
 			continue
 		}
 		if point := s.MissingMount(dir); point != "" {
-			return fmt.Errorf("--repair-from-peers does not replace this member, as the disk of %s "+
-				"is not mounted: run `mount %s`. If that disk is lost, mount a new one, or remove "+
-				"it from /etc/fstab", dir, point)
+			return fmt.Errorf("no new member is created, as the disk of %s is not mounted: run "+
+				"`mount %s`. If that disk is lost or unused, mount a new one, or remove it from "+
+				"/etc/fstab", dir, point)
 		}
 	}
 	return nil

@@ -186,6 +186,11 @@ func (s *Start) identify(damage error) (ident Identity, err error) {
 		known = s.identityKnown
 		s.identityFileMissing = s.identityKnown
 	}
+	if !known {
+		if err := s.checkMounted(); err != nil {
+			return ident, err
+		}
+	}
 	if s.Discover != nil {
 		if err := s.Discover(s.identityKnown); err != nil {
 			return ident, err

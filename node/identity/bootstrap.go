@@ -65,19 +65,27 @@ type Decision struct {
 	By port.MemberID
 }
 
+// quorum returns how many initial members a bootstrap needs. An empty cluster needs all, as a silent
+// one may have the data of an earlier cluster. A restore is an operator's decision to begin again.
+func (c Candidate) quorum() int {
+	if c.Base == 0 {
+		return len(c.Initial)
+	}
+	return len(c.Initial)/2 + 1
+}
+
 // Decide returns a candidate's next step, given the latest answer of each peer. waitForAll delays a
-// new proposal until all initial members have answered.
+// restored cluster's new proposal until all initial members have answered.
 func Decide(c Candidate, answers []ProbeResult, waitForAll bool) Decision {
 	if d := c.followHistory(answers); d.Action != Wait {
 		return d
 	}
-	majority := len(c.Initial)/2 + 1
 	if c.Initial != nil && c.Pledge.DiskOf(c.Member) == c.Disk {
 		pledged, possible := c.support(answers)
-		if pledged >= majority {
+		if pledged >= c.quorum() {
 			return Decision{Action: Found, Genesis: c.Pledge}
 		}
-		if possible >= majority {
+		if possible >= c.quorum() {
 			return Decision{Action: Wait} // a peer may have bootstrapped it already
 		}
 	}
@@ -150,7 +158,8 @@ func (c Candidate) propose(answers []ProbeResult, waitForAll bool) Decision {
 		if c.Base == 0 && a.Base != 0 {
 			return Decision{Action: AwaitAdmission, By: a.From} // the cluster is being restored
 		}
-		if a.Genesis.DiskOf(c.Member) == c.Disk && a.Genesis.compare(best) > 0 {
+		complete := len(a.Genesis.Founders) >= c.quorum() // up to 0.4.0, a majority sufficed
+		if complete && a.Genesis.DiskOf(c.Member) == c.Disk && a.Genesis.compare(best) > 0 {
 			best = a.Genesis
 		}
 		if a.Recent && a.Base == c.Base {
@@ -162,7 +171,7 @@ func (c Candidate) propose(answers []ProbeResult, waitForAll bool) Decision {
 		return Decision{Action: Pledge, Genesis: best}
 	}
 	present := len(own.Founders)
-	if present <= len(c.Initial)/2 || waitForAll && present < len(c.Initial) {
+	if present < c.quorum() || waitForAll && present < len(c.Initial) {
 		return Decision{Action: Wait}
 	}
 	slices.SortFunc(own.Founders, compareFounders)

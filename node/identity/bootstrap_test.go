@@ -16,3 +16,15 @@ func TestDecide_AnInterruptedJoinFoundsNothing(t *testing.T) {
 		}
 	}
 }
+
+// Version 0.4.0 proposes a history of two, while the third member may have data.
+func TestDecide_AnEmptyClusterAdoptsNoPartialProposal(t *testing.T) {
+	g := Genesis{Epoch: 1, Founders: []Founder{{Member: 1, Disk: 10}, {Member: 2, Disk: 20}}}
+	answers := []ProbeResult{{From: 1, Disk: 10, Genesis: g, Recent: true}}
+	for _, pledge := range []Genesis{{}, g} {
+		c := Candidate{Member: 2, Disk: 20, Pledge: pledge, Initial: []port.MemberID{1, 2, 3}}
+		if d := Decide(c, answers, false); d.Action != Wait {
+			t.Errorf("with the pledge %v, it decides %+v", pledge, d)
+		}
+	}
+}

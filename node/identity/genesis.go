@@ -37,7 +37,7 @@ type Genesis struct {
 	// epoch records how the history began: see SingleMemberGenesis and ForcedGenesis.
 	Epoch uint64
 	Base  Base
-	// Founders are a majority of the initial members, sorted by id.
+	// Founders are the initial members, or a majority after a restore, sorted by id.
 	Founders []Founder
 }
 

@@ -61,7 +61,7 @@ func (a *Admission) HasStarted(id port.MemberID) bool {
 
 // ReceiveProbe responds to the probe of an uninitialized member.
 func (a *Admission) ReceiveProbe(from port.MemberID, payload []byte) error {
-	probe, err := decodeProbe(payload)
+	probe, err := DecodeProbe(payload)
 	if err != nil {
 		return err
 	}

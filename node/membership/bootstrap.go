@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -47,7 +48,7 @@ type Bootstrap struct {
 	responses map[port.MemberID]timedProbeResp
 	// contactedBy has the peers that have contacted this member.
 	contactedBy []port.MemberID
-	// quorumSince is when a quorum began to allow a bootstrap without the rest, or zero.
+	// quorumSince is when a restored quorum began to allow a bootstrap without the rest, or zero.
 	quorumSince port.Instant
 	// clusterExists is set once a peer has reported that there is a cluster to join.
 	clusterExists bool
@@ -200,7 +201,7 @@ func (b *Bootstrap) decide() {
 		answers = append(answers, answer)
 	}
 	d := identity.Decide(b.candidate(), answers, true)
-	if d.Action == identity.Wait {
+	if d.Action == identity.Wait && b.base != 0 {
 		// Wait for the rest, as a member that misses the bootstrap does not count until it starts.
 		partial := identity.Decide(b.candidate(), answers, false)
 		waited := b.waitedForRest(partial.Action == identity.Pledge)
@@ -345,11 +346,51 @@ func (b *Bootstrap) waitReason() string {
 			"(see docs/maintenance.md#add-a-member)"
 	}
 	if b.clusterExists || b.initial() == nil {
+		var silent []string
+		for _, p := range b.silentPeers() {
+			silent = append(silent, describeMember(uint64(p.ID), p.PeerURLs))
+		}
 		return "for the leader of the existing cluster to admit it. A new voter does not count " +
 			"until a leader has admitted it, so the others need a quorum without it. " +
-			quorumAdvice(b.silentPeers())
+			quorumAdvice(silent)
+	}
+	if missing := b.missingMembers(); missing != nil {
+		var names []string
+		for _, p := range missing {
+			names = append(names, p.Name+" ("+strings.Join(p.PeerURLs, ",")+")")
+		}
+		return awaitedText(names)
 	}
 	return "for more peers to respond; check that they are running and reachable"
+}
+
+// Awaited returns a clause that names the initial members without which this empty member cannot
+// bootstrap, and the way out. It returns "" if none is missing. It has no addresses, as it is shown
+// to clients that cannot be authenticated yet.
+func (b *Bootstrap) Awaited() string {
+	var names []string
+	for _, p := range b.missingMembers() {
+		names = append(names, p.Name)
+	}
+	if names == nil {
+		return ""
+	}
+	return "waiting " + awaitedText(names)
+}
+
+func awaitedText(names []string) string {
+	return "for " + strings.Join(names, " and ") + ": an empty cluster needs all its initial " +
+		"members, as a missing one may have data. Start or reconnect each. To do without one, " +
+		"see docs/install.md#if-an-initial-member-is-missing"
+}
+
+// missingMembers returns the silent initial members, if this member has no data and knows of no
+// cluster.
+func (b *Bootstrap) missingMembers() []core.Peer {
+	if b.base != 0 || b.clusterExists || b.initial() == nil {
+		return nil
+	}
+	return b.silentPeers()
 }
 
 // unknownToAll reports whether most peers have responded, and none of them lists this member.
@@ -364,16 +405,17 @@ func (b *Bootstrap) unknownToAll() bool {
 	return 2*len(b.responses) > len(b.peers())
 }
 
-// silentPeers names the configured peers that have not responded recently.
-func (b *Bootstrap) silentPeers() (names []string) {
+// silentPeers returns the configured peers that have not responded recently.
+func (b *Bootstrap) silentPeers() (silent []core.Peer) {
+	now := b.env.Clock().Now() // Env.Now would fix the next turn's time, if called between turns
 	for _, p := range core.InitialPeers(b.env.Config()) {
 		resp, responded := b.responses[p.ID]
 		if p.ID != b.env.ID() &&
-			(!responded || b.env.Now().Sub(resp.receivedAt) >= b.env.ElectionTimeout()) {
-			names = append(names, describeMember(uint64(p.ID), p.PeerURLs))
+			(!responded || now.Sub(resp.receivedAt) >= b.env.ElectionTimeout()) {
+			silent = append(silent, p)
 		}
 	}
-	return names
+	return silent
 }
 
 var markSoleInitialRefused = mark.Rare("the only initial member is wiped, and its cluster contacts it")
@@ -411,7 +453,7 @@ func (b *Bootstrap) probe(id port.MemberID) {
 
 // ReceiveProbe responds to another uninitialized member.
 func (b *Bootstrap) ReceiveProbe(from port.MemberID, payload []byte) error {
-	probe, err := decodeProbe(payload)
+	probe, err := DecodeProbe(payload)
 	if err != nil || !b.hasDiskID() {
 		return err
 	}

@@ -32,7 +32,8 @@ func (p Probe) Encode() []byte {
 	return binary.LittleEndian.AppendUint64(b, uint64(p.Base))
 }
 
-func decodeProbe(b []byte) (Probe, error) {
+// DecodeProbe is the inverse of Probe.Encode.
+func DecodeProbe(b []byte) (Probe, error) {
 	if len(b) < probeBytes {
 		return Probe{}, wire.ErrShortMessage
 	}

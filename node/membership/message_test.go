@@ -10,7 +10,7 @@ import (
 
 func TestProbeMessages_RoundTrip(t *testing.T) {
 	q := Probe{RunID: 1<<63 + 7}
-	if got, err := decodeProbe(q.Encode()); err != nil || got != q {
+	if got, err := DecodeProbe(q.Encode()); err != nil || got != q {
 		t.Errorf("%+v becomes %+v, %v", q, got, err)
 	}
 	for _, a := range []ProbeResp{
@@ -29,7 +29,7 @@ func TestProbeMessages_RoundTrip(t *testing.T) {
 
 func TestProbeMessages_CarryTheLineage(t *testing.T) {
 	probe := Probe{RunID: 1, Disk: 1 << 63, Base: 3}
-	if got, err := decodeProbe(probe.Encode()); err != nil || got != probe {
+	if got, err := DecodeProbe(probe.Encode()); err != nil || got != probe {
 		t.Errorf("%+v becomes %+v, %v", probe, got, err)
 	}
 	resp := ProbeResp{RunID: 1, Lineage: Lineage{
@@ -61,7 +61,7 @@ func FuzzProbeMessages(f *testing.F) {
 	f.Add(Probe{RunID: 1}.Encode())
 	f.Add(ProbeResp{RunID: 1, Known: true, Bootstrapped: true, Term: 2, AdmittedAt: 3}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		q, err := decodeProbe(b)
+		q, err := DecodeProbe(b)
 		if err == nil && len(b) == probeBytes && b[0] == wire.KindProbe &&
 			string(q.Encode()) != string(b) {
 			t.Errorf("% x is read as %+v", b, q)

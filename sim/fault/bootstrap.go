@@ -7,7 +7,8 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
-// PickLate delays the first start of a minority of the members in some runs, by up to a minute.
+// PickLate delays the first start of a minority of the members in some runs. The others must
+// wait, so the delay is short enough to leave time for other faults.
 func PickLate(in *Injector) {
 	rng := in.World.Stream("late starts")
 	n := rng.Intn((len(in.Replicas)+1)/2 + 1)
@@ -19,7 +20,7 @@ func PickLate(in *Injector) {
 	for i := range n {
 		wait := rng.Duration(0, 3*time.Second)
 		if rng.Permille(500) {
-			wait = rng.Duration(3*time.Second, 60*time.Second)
+			wait = rng.Duration(3*time.Second, 8*time.Second)
 		}
 		s := in.Replicas[(first+i)%len(in.Replicas)]
 		DisksOf(s).startDelay = wait

@@ -18,10 +18,13 @@ import (
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// At the end of some runs a majority of the initial members is wiped while the survivors are away,
-// and bootstraps a second history under the same cluster id. Then the two sides reconnect
-// (isolation.go, lastcopy.go). Finally the operator recovers from a survivor. The run's checks and
-// clients continue, so they show whether anything was lost.
+// At the end of some runs a majority of the initial members is wiped while the survivors are away.
+// It must wait, until empty machines stand in for the rest (standins.go). It then bootstraps a
+// second history under the same cluster id, and the two sides reconnect (isolation.go,
+// lastcopy.go). Finally the operator recovers from a survivor. The run's checks and clients
+// continue, so they show whether anything was lost.
+
+const invariantAllInitial = "an empty cluster needs all its initial members"
 
 var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")
 
@@ -31,6 +34,7 @@ type splitBrain struct {
 	rng       *prng.Source
 	rival     *cluster.Cluster
 	survivors []*cluster.Replica
+	standIns  standIns
 	// removed is a member of the second history that the first has removed, or 0.
 	removed port.MemberID
 	// connected is set while the two sides can reach each other.
@@ -67,7 +71,7 @@ func SecondHistory(r *Run) {
 }
 
 // chooseSides picks the survivors, and returns the initial members to wipe. It returns nil if those
-// are too few to bootstrap.
+// are too few to elect a leader.
 func (b *splitBrain) chooseSides() (wiped []*cluster.Replica) {
 	voters := b.Voters()
 	if b.Setup.Members < 3 || slices.ContainsFunc(voters, func(s *cluster.Replica) bool {
@@ -123,7 +127,16 @@ func (b *splitBrain) bootstrap() {
 	for _, s := range b.rival.Replicas {
 		b.After(s.Stagger(time.Second), func() { s.Start(true) })
 	}
+	b.rival.On.Committed.Add(func(p *cluster.Process, _ core.LogEntry) {
+		if !b.standIns.used {
+			b.Failf(invariantAllInitial, "%s bootstraps, although %v may have data",
+				p.Replica.Name, b.survivors)
+		}
+	})
+	b.sleep(time.Second + 4*b.Setup.ElectionTimeout())
+	b.standIns.start(b.rival)
 	b.awaitRivalLeader()
+	b.standIns.stopped = true
 	for range b.rng.Intn(3) {
 		b.restart(b.rival.Leader())
 		b.awaitRivalLeader()

@@ -48,7 +48,8 @@ func WipedMajority(r *Run) {
 	lag.Release()
 	for _, s := range r.Present() {
 		if s != survivor {
-			s.Flags.JoinExisting = true // for a second bootstrap, see SecondHistory
+			// Only the disk of an initial member prevents a bootstrap by itself.
+			s.Flags.JoinExisting = s.Flags.JoinExisting || s.Joins != nil || survivor.Joins != nil
 			r.Faults.Empty(s, true)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -46,11 +45,6 @@ func (s *Site) checkOutcome() error {
 	if len(c) < 3 {
 		return fmt.Errorf("a run must end with at least 3 members, not %d", len(c))
 	}
-	for _, svc := range c {
-		if s.bootstraps() && svc.Get("ETCD_INITIAL_CLUSTER_STATE") != "existing" {
-			return fmt.Errorf("%v could bootstrap a second cluster after losing its disk", svc)
-		}
-	}
 	s.Writer.Resume()
 	s.Writer.Await(10)
 	s.Writer.Pause()
@@ -76,22 +70,6 @@ func (s *Site) finalCheck() error {
 		return fmt.Errorf("with a new member: %w", err)
 	}
 	return nil
-}
-
-// createsCluster matches the commands that give a cluster its first members.
-var createsCluster = regexp.MustCompile(
-	`utl (snapshot restore|restore|recover|export)|CLUSTER_STATE=new|FORCE_NEW_CLUSTER`)
-
-// bootstraps reports whether one of the run's runbooks creates a cluster.
-func (s *Site) bootstraps() bool {
-	for _, r := range s.runbooks {
-		for _, step := range r.steps {
-			if slices.ContainsFunc(step.commands, createsCluster.MatchString) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func (s *Site) checkCluster(c Cluster) error {

@@ -12,8 +12,8 @@ import (
 
 const historiesRunbook = "disaster-recovery.md#members-have-different-histories"
 
-// bootstrapAgain wipes all members but the first, which is down while they bootstrap an empty
-// cluster. That gets a later Raft log than the survivor's. The writer stays paused.
+// bootstrapAgain starts all members on empty disks, and then gives the first its disk back. The
+// empty cluster gets a later Raft log than the survivor's. The writer stays paused.
 func bootstrapAgain(s *runbook.Site, c runbook.Cluster) {
 	s.Writer.Pause()
 	c[0].Machine.Sh("detcdctl --endpoints=https://127.0.0.1:2379 get any") // it has all writes
@@ -22,6 +22,10 @@ func bootstrapAgain(s *runbook.Site, c runbook.Cluster) {
 	for _, v := range wiped {
 		v.Machine.Sh("rm -r /var/lib/detcd")
 	}
+	c[0].Machine.Sh("mv /var/lib/detcd/member survivor")
+	c.Start()
+	c[0].Kill()
+	c[0].Machine.Sh("rm -r /var/lib/detcd/member; mv survivor /var/lib/detcd/member")
 	for range 3 { // each start raises the term
 		wiped.Kill()
 		wiped.Start()

@@ -158,7 +158,11 @@ func (s *Server) unhealthyReason(ctx context.Context, serializable bool, exclude
 	if serializable {
 		return ""
 	}
-	if status := s.member.Status(); status.Leader == 0 && !status.ExpectsLeader { // else the read waits for one, as in etcd
+	status := s.member.Status()
+	if status.Awaited != "" {
+		return "RAFT NO LEADER: " + status.Awaited
+	}
+	if status.Leader == 0 && !status.ExpectsLeader { // else the read waits for one, as in etcd
 		return "RAFT NO LEADER"
 	}
 	if !s.ready.Load() {
@@ -195,9 +199,13 @@ func (s *Server) checkLocalRead(context.Context) error {
 // version.
 var errNotReady = errors.New("the member does not serve clients until it has joined its cluster")
 
-// notReadyError returns errNotReady, with the apply progress if the member is behind.
+// notReadyError returns errNotReady, with the missing initial members or the apply progress.
 func (s *Server) notReadyError() error {
-	if status := s.member.Status(); status.Applied < status.Committed {
+	status := s.member.Status()
+	if status.Awaited != "" {
+		return fmt.Errorf("%w; it is %s", errNotReady, status.Awaited)
+	}
+	if status.Applied < status.Committed {
 		return fmt.Errorf("%w; it has applied %d of %d Raft log entries", errNotReady, status.Applied, status.Committed)
 	}
 	return errNotReady

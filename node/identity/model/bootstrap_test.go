@@ -135,6 +135,7 @@ func (m *model) decide(d *disk, answers []identity.ProbeResult) (o outcome, chan
 	}
 	if !d.joins {
 		c.Initial = m.initial()
+		c.Base = m.base()
 	}
 	if len(c.Initial) == 1 { // as membership.Bootstrap, to which any peer proves a cluster
 		if len(answers) > 0 {
@@ -207,6 +208,7 @@ func (m *model) answer(r reply) identity.ProbeResult {
 		From:        port.MemberID(r.member),
 		Disk:        identity.DiskID(r.disk),
 		Initialized: r.initialized,
+		Base:        m.base(),
 		Genesis:     m.geneses[r.genesis],
 		Verdict:     r.verdict,
 		Recent:      true,

@@ -10,8 +10,9 @@
 //   - There is no clock. A candidate may get no answer from a peer, or any answer that the peer has
 //     ever had, also from a disk that is lost since.
 //   - A crash is a member that takes no steps for a while. All modelled state is durable.
+//   - A restore is a bootstrap by a majority. A wiped initial member is restored again.
 //
 // Old copies of a data directory have a model of their own, for one election (census_test.go).
-// Restored backups and forced starts are not modelled. Neither are terms, uncommitted entries,
-// handshakes and dismissals, or any code of membership and boot.
+// The data of a backup, and forced starts, are not modelled. Neither are terms, uncommitted
+// entries, handshakes and dismissals, or any code of membership and boot.
 package model

@@ -31,11 +31,16 @@ func TestModel_PropertiesHold(t *testing.T) {
 		}
 	}
 	for _, b := range all {
-		r := newModel(rules{}, b).explore()
-		t.Logf("%d states: %v", r.states, b)
-		for p, trace := range r.traces {
-			if p != minorityNeverForks {
-				t.Errorf("property %s is violated by:%s", p, show(trace))
+		for _, majority := range []bool{false, true} {
+			if majority && b.grown {
+				continue // one initial member is its own majority
+			}
+			r := newModel(rules{majority: majority}, b).explore()
+			t.Logf("%d states: %v, restored: %t", r.states, b, majority)
+			for p, trace := range r.traces {
+				if !majority || p != survivorPrevails {
+					t.Errorf("property %s is violated by:%s", p, show(trace))
+				}
 			}
 		}
 	}
@@ -52,18 +57,22 @@ func TestModel_FindsCounterexamples(t *testing.T) {
 		{"format 12, wiped majority", rules{format12: true},
 			bounds{faults: 2, founded: true}, lastCopyStays},
 		{"format 12, added voter", rules{format12: true}, bounds{changes: 1}, majorityElects},
-		{"no history id", rules{noHistoryID: true}, bounds{faults: 1}, historiesApart},
+		{"no history id", rules{majority: true, noHistoryID: true},
+			bounds{faults: 1}, historiesApart},
 		{"no history id, grown from one member", rules{noHistoryID: true},
 			bounds{grown: true, faults: 1, changes: 1}, historiesApart},
-		{"no history check in a repair", rules{noRepairHistoryCheck: true},
+		{"no history check in a repair", rules{majority: true, noRepairHistoryCheck: true},
 			bounds{faults: 3, founded: true}, lastCopyStays},
 		{"no disk id", rules{noDiskID: true}, bounds{faults: 1}, oneDiskPerMember},
 		{"no record of a repair", rules{noRepairRecord: true}, bounds{faults: 1, changes: 1},
 			removedStaysOut},
 		{"no pending voters", rules{noPendingVoters: true}, bounds{changes: 1}, majorityElects},
-		{"no majority of pledges", rules{noPledgeMajority: true}, bounds{}, oneHistory},
-		{"pledges are not binding", rules{noBindingPledges: true}, bounds{epochs: 2}, oneHistory},
-		{"all rules, bootstrap with two of three", rules{}, bounds{faults: 1}, minorityNeverForks},
+		{"no majority of pledges", rules{majority: true, noPledgeMajority: true},
+			bounds{}, oneHistory},
+		{"pledges are not binding", rules{majority: true, noBindingPledges: true},
+			bounds{epochs: 2}, oneHistory},
+		{"a majority bootstraps an empty cluster", rules{majority: true},
+			bounds{faults: 2, founded: true}, survivorPrevails},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.bounds.epochs = max(1, tc.bounds.epochs)

@@ -1,7 +1,6 @@
 package model
 
 import (
-	"math/bits"
 	"slices"
 
 	"github.com/detcd/detcd/node/identity"
@@ -16,10 +15,8 @@ const (
 	oneDiskPerMember property = "3: a member id runs on one disk, and no committed entry is lost"
 	removedStaysOut  property = "4: a removed member does not rejoin by itself"
 	majorityElects   property = "5: a connected majority of the voters elects a leader"
-	oneHistory       property = "6: a second history needs a wiped majority, or an early wipe"
-
-	// minorityNeverForks is unattainable while two of three members can bootstrap.
-	minorityNeverForks property = "a second history needs a wiped majority"
+	oneHistory       property = "6: without a wipe there is one history"
+	survivorPrevails property = "7: no empty cluster serves while an initial member has older data"
 )
 
 // violations returns the properties that a state breaks. Others are broken by steps.
@@ -27,12 +24,11 @@ func (m *model) violations(s *state) (all []property) {
 	if sharesMemberID(s) {
 		all = append(all, oneDiskPerMember)
 	}
-	initial := len(m.initial())
-	if s.tips[1] != 0 && 2*bits.OnesCount8(s.wiped&(1<<initial-1)) <= initial {
-		all = append(all, minorityNeverForks)
-		if !s.early {
-			all = append(all, oneHistory)
-		}
+	if s.tips[1] != 0 && !s.wiped {
+		all = append(all, oneHistory)
+	}
+	if !m.bounds.grown && m.servesBesideSurvivor(s) {
+		all = append(all, survivorPrevails)
 	}
 	for _, tip := range s.tips {
 		if m.logs[tip].length > 0 && !m.everyMajorityElects(s, m.logs[tip]) {
@@ -40,6 +36,22 @@ func (m *model) violations(s *state) (all []property) {
 		}
 	}
 	return all
+}
+
+// servesBesideSurvivor reports whether a history has committed an entry, although an initial
+// member's host still has an entry of another one.
+func (m *model) servesBesideSurvivor(s *state) bool {
+	var first genesisID
+	for _, d := range s.disks[:len(m.initial())] {
+		if m.logs[d.log].length == 0 {
+			continue
+		}
+		if first != 0 && first != d.history {
+			return true
+		}
+		first = d.history
+	}
+	return false
 }
 
 func sharesMemberID(s *state) bool {

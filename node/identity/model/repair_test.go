@@ -19,10 +19,7 @@ func (m *model) faultSteps(s state, host int, yield func(step)) {
 		next.disks[host].damaged = true
 		yield(step{to: next, text: func() string { return hostName(host) + "'s disk is damaged" }})
 	}
-	s.wiped |= 1 << host
-	s.early = s.early || slices.ContainsFunc(s.disks[:len(m.initial())], func(d disk) bool {
-		return d.id%10 == 0 && d.history == 0
-	})
+	s.wiped = true
 	if host >= len(m.initial()) {
 		s.replaceDisk(host, d.member, true) // it finds its id by its peer URLs
 	} else {

@@ -19,6 +19,14 @@ func (m *model) initial() []port.MemberID {
 	return allInitial
 }
 
+// base returns the data with which the initial members start, also after a wipe.
+func (m *model) base() identity.Base {
+	if m.rules.majority {
+		return 1
+	}
+	return 0
+}
+
 var allInitial = []port.MemberID{1, 2, 3}
 
 // joiners returns the hosts on which members are added.
@@ -61,16 +69,16 @@ type state struct {
 	faults, changes uint8
 	// expelled has a bit for each history in tips and host, if an operator has removed its member.
 	expelled uint16
-	// wiped has a bit for each host that has lost a disk. early reports that one did so before all
-	// initial members had joined.
-	wiped uint8
-	early bool
+	// wiped reports that a host has lost a disk.
+	wiped bool
 }
 
 // rules switch parts of the protocol off, to show that each is needed.
 type rules struct {
 	// format12 uses the protocol before format 13.
 	format12 bool
+	// majority bootstraps with a majority of the initial members, as after a restore.
+	majority bool
 
 	noHistoryID, noRepairHistoryCheck  bool
 	noDiskID, noPendingVoters          bool
@@ -142,7 +150,7 @@ type result struct {
 }
 
 func (m *model) initialState() (s state) {
-	g := identity.Genesis{Epoch: 1}
+	g := identity.Genesis{Epoch: 1, Base: m.base()}
 	for host, id := range m.initial() {
 		s.disks[host] = disk{host: int8(host), id: uint8(10 * (host + 1)), member: uint16(id)}
 		founder := identity.Founder{Member: id, Disk: identity.DiskID(s.disks[host].id)}

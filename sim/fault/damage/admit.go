@@ -58,7 +58,7 @@ func (l *Ledger) admit(survivable bool) bool {
 }
 
 // couldBootstrap reports whether a member's flags could begin a second history after a wipe. That
-// takes a majority of the initial members, which may be a minority of a cluster that has grown.
+// takes all initial members, which may be a minority of a cluster that has grown.
 func (l *Ledger) couldBootstrap(s *cluster.Replica) bool {
 	if s.Joins != nil {
 		return !s.Flags.JoinExisting
@@ -70,7 +70,7 @@ func (l *Ledger) couldBootstrap(s *cluster.Replica) bool {
 			candidates++
 		}
 	}
-	return candidates > l.checks.Setup.Members/2
+	return candidates == l.checks.Setup.Members
 }
 
 // BeginChange reports whether the cluster must survive a membership request. If so, the caller

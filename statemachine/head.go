@@ -85,6 +85,9 @@ func (h *head) appendFollowing(b []byte) []byte {
 	if h.storesPromotion() && h.following.Phase.Follows() {
 		b = h.following.Promotion.append(b)
 	}
+	if h.guardsShadow() {
+		b = codec.AppendBool(b, h.following.RootOnly)
+	}
 	return b
 }
 
@@ -129,6 +132,9 @@ func decodeHead(d *codec.Decoder, version format.Version) (h stateHeader) {
 	}
 	if h.storesPromotion() && h.following.Phase.Follows() {
 		h.following.Promotion = decodePromotion(d)
+	}
+	if h.guardsShadow() {
+		h.following.RootOnly = d.Bool()
 	}
 	if version.Parts().State >= format.Gaps {
 		h.decodeGaps(d)

@@ -28,6 +28,10 @@ var (
 	errNoShadow = failedPrecondition("this cluster is not a shadow: its members were not started with --follow")
 	errPromoted = failedPrecondition("this cluster was promoted, and accepts writes; to roll back, use " +
 		"`detcdutl export`")
+	// ErrRootOnly rejects other users while Following.RootOnly is set.
+	ErrRootOnly = status.Error(codes.PermissionDenied, "detcd: this shadow serves only the user "+
+		"root, as it cannot notice changes of its source's users. That needs all source members "+
+		"running, with etcd 3.5 or later")
 	// ErrCopying rejects reads on a shadow whose initial copy is incomplete.
 	ErrCopying = status.Error(codes.Unavailable,
 		"detcd: this shadow is still copying its source; `detcdctl follow status` shows the "+
@@ -61,6 +65,9 @@ func (m *Machine) applyFollow(r *logentry.Follow) error {
 	}
 	switch r.Kind {
 	case logentry.FollowChanges:
+		if m.guardsShadow() {
+			m.syncLeases(r.Leases)
+		}
 		return m.followChanges(&r.Changes, r.Revision)
 	case logentry.FollowCompact:
 		_, err := m.compact(&pb.CompactionRequest{Revision: r.Revision})
@@ -204,7 +211,8 @@ func (m *Machine) applyOperatorCommand(r *logentry.Follow) error {
 const (
 	// termMargin allows for elections at the source since the last poll.
 	termMargin = 1000
-	// UnknownTTL is the TTL in seconds of a lease that is known only from its keys.
+	// UnknownTTL is the TTL in seconds of a lease that is known only from its keys. Only entries
+	// before format.GuardedShadows create such a lease.
 	UnknownTTL = 60
 )
 
@@ -234,14 +242,26 @@ func (m *Machine) syncLeases(leases []logentry.Lease) {
 			m.leases.Put(logentry.Lease{ID: l.ID, TTL: l.TTL})
 			continue
 		}
-		used := false
-		m.leaseKeys.Ascend(leaseKey{lease: l.ID}, func(k leaseKey) bool {
-			used = k.lease == l.ID
-			return false
-		})
-		if !used {
+		if !m.LeaseHasKeys(l.ID) {
 			m.leases.Delete(l)
 		}
+	}
+}
+
+// LeaseHasKeys reports whether any key is attached to a lease.
+func (t *tables) LeaseHasKeys(id int64) (found bool) {
+	t.leaseKeys.Ascend(leaseKey{lease: id}, func(k leaseKey) bool {
+		found = k.lease == id
+		return false
+	})
+	return found
+}
+
+// setRootOnly raises the auth revision, so that open streams check their permissions again.
+func (m *Machine) setRootOnly(on bool) {
+	if m.guardsShadow() && m.following.RootOnly != on {
+		m.following.RootOnly = on
+		m.bumpAuthRevision()
 	}
 }
 

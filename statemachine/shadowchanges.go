@@ -175,7 +175,7 @@ func (m *Machine) followRevision(list []logentry.Followed, changes *logentry.Cha
 		m.keys.SetSubRevision(sub)
 		if c.Number != 0 {
 			if l := (logentry.Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
-				m.leases.Put(l) // its TTL arrives later
+				m.leases.Put(l) // in a copy or an old format, its TTL arrives later
 			}
 			m.putVersion(&c.KeyValue)
 		} else if m.keys.Current(c.Key) != nil {

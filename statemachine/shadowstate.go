@@ -31,6 +31,8 @@ type Following struct {
 	Compared           bool
 	// Users identifies the state of the source's users and roles that was copied.
 	Users logentry.UsersMark
+	// RootOnly is set while the source's users may change unnoticed. Other users are then refused.
+	RootOnly bool
 	// LastHash is the ChangesHash of the newest revision.
 	LastHash uint64
 	// Final is the source's last revision, from Frozen on. If Forced is set, the operator forced
@@ -138,6 +140,11 @@ func decodePromotion(d *codec.Decoder) Promotion {
 
 func (h *head) storesPromotion() bool { return h.format.Parts().State >= format.FileNames }
 
+// guardsShadow reports whether this is a shadow with the features of format.GuardedShadows.
+func (h *head) guardsShadow() bool {
+	return h.format >= format.GuardedShadows && h.following.Phase.Follows()
+}
+
 var (
 	errOldFormat = failedPrecondition("this needs format version 13: finish upgrading the shadow's members")
 	errNotFrozen = failedPrecondition("the source is not frozen: attest a stop only when the promotion " +
@@ -146,7 +153,7 @@ var (
 	markCancelled = mark.Rare("a shadow cancels its promotion")
 )
 
-// applyPromotionControl applies the kinds that format version FileNames added.
+// applyPromotionControl applies the kinds from format version FileNames on.
 func (m *Machine) applyPromotionControl(r *logentry.Follow) error {
 	f := &m.following
 	switch {
@@ -155,6 +162,8 @@ func (m *Machine) applyPromotionControl(r *logentry.Follow) error {
 	case f.Phase == logentry.Promoted:
 	case r.Kind == logentry.FollowPreflight:
 		f.Promotion.Preflight = r.Text
+	case r.Kind == logentry.FollowRootOnly:
+		m.setRootOnly(r.Revision != 0)
 	case r.Kind == logentry.FollowAttest:
 		return f.attest(r)
 	case !f.Phase.Promoting():

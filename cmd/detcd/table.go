@@ -404,7 +404,7 @@ var flagTable = []spec{
 	{group: groupDetcd, name: "follow-compare-interval", kind: kindPeriod, def: "10m0s",
 		field: "FollowCompare",
 		help: "Interval at which hashes are compared with the source, and users are copied from " +
-			"its snapshot. Each time, one source member reads all its data."},
+			"etcd 3.4. Each time, one source member reads all its data."},
 	{group: groupDetcd, name: "repair-from-peers", kind: kindBool, def: "false",
 		field: "RepairFromPeers",
 		help: "If this member's data is corrupt or lost, rejoin under a new member ID and " +

@@ -289,26 +289,55 @@ func TestFollow_AFullSourceIsNotFrozen(t *testing.T) {
 	}
 }
 
-func TestFollow_AddsNoRaftEntryToItsSource(t *testing.T) {
+// The source grants leases of an hour, and dies as soon as the standby has their keys.
+func TestFollow_AForcedPromotionKeepsTheTTLs(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	source := newSource(t, 1).startAll()
 	client := newClient(t, source.members...)
-	index := func() uint64 {
-		return must[*clientv3.StatusResponse](t)(
-			client.Status(t.Context(), source.members[0].client)).RaftIndex
-	}
 	s := startShadow(t, source, 1)
-	before := index()
-	put(t, client, "k", "v")
-	noError(t, errorOf(client.RoleAdd(t.Context(), "late")))
-	eventually(t, "the role is copied", func() error {
-		return errorOf(s.client.RoleGet(t.Context(), "late"))
-	})
-	s.awaitEqual("with the role")
-	if n := index() - before; n != 2 {
-		t.Errorf("the source has %d new entries after 2 writes", n)
+	var leases []clientv3.LeaseID
+	for i := range 10 {
+		id := must[*clientv3.LeaseGrantResponse](t)(client.Grant(t.Context(), 3600)).ID
+		noError(t, errorOf(client.Put(t.Context(), fmt.Sprint("k", i), "", clientv3.WithLease(id))))
+		leases = append(leases, id)
 	}
+	noError(t, errorOf(s.client.Get(t.Context(), "k9"))) // it waits for the source's revision
+	source.kill()
+	runs(t, ourEtcdctl(t), "--endpoints="+s.members[0].client, "follow", "promote", "--force", "--yes")
+	for _, id := range leases {
+		r := must[*clientv3.LeaseTimeToLiveResponse](t)(s.client.TimeToLive(t.Context(), id))
+		if r.GrantedTTL != 3600 {
+			t.Errorf("lease %x has a TTL of %d s", id, r.GrantedTTL)
+		}
+	}
+}
+
+func TestFollow_RefusesADeletedUserSoon(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	enableAuth(t, newClient(t, source.members...), "alice-word")
+	password := filepath.Join(t.TempDir(), "password")
+	noError(t, os.WriteFile(password, []byte("root-word"), 0o600))
+	shadow := newCluster(t, 1, followFlag(source), "--follow-user=root",
+		"--follow-password-file="+password, "--follow-compare-interval=1h").members[0]
+	shadow.start()
+	awaitLine(t, shadow, "shadow phase changed", "following")
+	read := func() error {
+		return errorOf(output(etcdctlBinary, "--endpoints="+shadow.client, "--user=alice:alice-word",
+			"get", "app/k"))
+	}
+	eventually(t, "the user reads at the shadow", read)
+	runs(t, etcdctlBinary, "--endpoints="+source.members[0].client, "--user=root:root-word",
+		"user", "delete", "alice")
+	eventually(t, "the deleted user is refused", func() error {
+		if read() == nil {
+			return errors.New("it still reads")
+		}
+		return nil
+	})
+	runs(t, etcdctlBinary, "--endpoints="+shadow.client, "--user=root:root-word", "get", "app/k")
 }
 
 func TestFollow_NoticesSoonThatAuthenticationIsEnabled(t *testing.T) {

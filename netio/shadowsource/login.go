@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -33,8 +32,6 @@ type authenticator struct {
 	// others are the remaining endpoints, and next is the one that a learner's login tries first.
 	others []*endpoint
 	next   int
-	// tokens counts the successful logins.
-	tokens atomic.Uint64
 }
 
 // session is the result of a login.
@@ -122,8 +119,6 @@ func (a *authenticator) session(ctx context.Context, conn *grpc.ClientConn, refu
 	r, err := a.authenticate(requireLeader(ctx), conn, request)
 	s := &session{createdAt: time.Now(), token: r.GetToken()}
 	switch {
-	case err == nil:
-		a.tokens.Add(1)
 	case matchesMessage(err, rpctypes.ErrGRPCAuthFailed):
 		s.password = password
 		s.deniedErr = fmt.Errorf("can't log in; check --follow-user and --follow-password-file: %w", err)

@@ -111,14 +111,6 @@ func (s *Source) Close() {
 	}
 }
 
-// Logins implements port.Source.
-func (s *Source) Logins() (n uint64) {
-	for _, e := range s.endpoints {
-		n += e.auth.tokens.Load()
-	}
-	return n
-}
-
 // call runs do with an endpoint's connection, and a context that carries the token.
 func (s *Source) call(ctx context.Context, url string, do callFunc) error {
 	e := s.endpoints[url]

@@ -26,8 +26,6 @@ type Source interface {
 	Probe(endpoint string, done func(refused bool))
 	// CheckProbe reports why Probe would find no refusal if the endpoint's member stopped now.
 	CheckProbe(endpoint string, done func(error))
-	// Logins counts the tokens obtained. Each shows that the source had authentication enabled.
-	Logins() uint64
 }
 
 // SourceTimeout is the timeout of Source.Ask.

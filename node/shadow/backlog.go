@@ -56,7 +56,7 @@ func (l *Leader) readBacklog(endpoint string, done func(error)) {
 				c.next()
 				return
 			}
-			l.proposeUsers(f.Step, s.Auth, func(error) { c.next() }) // syncUsersIfDue retries
+			l.proposeUsers(f.Step, s.Auth, func(error) { c.next() }) // pollUsers retries
 		})
 	})
 }

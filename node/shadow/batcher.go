@@ -12,6 +12,8 @@ type batcher struct {
 	// after is the state's revision once all batches so far are applied. staged counts the partial
 	// batches of the next revision.
 	after, staged int64
+	// leaseIDs are the leases in those partial batches.
+	leaseIDs []int64
 }
 
 // changeOverhead is the approximate encoded size of a change, without its key and value.

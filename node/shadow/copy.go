@@ -19,6 +19,8 @@ type sourceSnapshot struct {
 	*etcddb.File
 	*statemachine.Imported
 	close func()
+	// ttls indexes Leases for fillTTLs. It is never iterated.
+	ttls map[int64]int64
 }
 
 // fetchBackoff delays snapshots exponentially after consecutive failures, because each makes the
@@ -225,6 +227,10 @@ func (c *copier) next() {
 	}
 	changes.Copied = !c.asEvents
 	changes.Compacted = c.Compacted
-	c.propose(&logentry.Follow{Kind: logentry.FollowChanges, Changes: changes,
-		Revision: c.Gaps.End()}, then(c.done, next))
+	r := &logentry.Follow{Kind: logentry.FollowChanges, Changes: changes, Revision: c.Gaps.End()}
+	if c.asEvents { // a first copy serves nothing before it has all leases
+		r.Leases = c.newLeases(c.View(), &changes)
+		c.fillTTLs(r.Leases)
+	}
+	c.proposeChanges(r, then(c.done, next))
 }

@@ -28,10 +28,11 @@ import (
 type Options struct {
 	// Endpoints are the client URLs of the source's members.
 	Endpoints []string
-	// PollInterval is the poll interval for the source's revision and compaction. Leases are synced
-	// a fifth as often, and a promotion polls ten times as often.
+	// PollInterval is the poll interval for the source's revision and compaction. Users are polled
+	// as often, leases a fifth as often, and a promotion polls ten times as often.
 	PollInterval time.Duration
-	// Compare is the interval between hash comparisons, and between syncs of the users.
+	// Compare is the interval between hash comparisons, and between copies of the users of a source
+	// that does not report their changes.
 	Compare time.Duration
 	// PieceBytes is the approximate size limit of a proposal.
 	PieceBytes int
@@ -75,10 +76,8 @@ type Leader struct {
 
 	tasks    [taskCount]task
 	reported []string // recent errors; see reportErrors
-	// usersSyncedAt is when a snapshot was last read for users, and loginsAtUserSync the login
-	// count then.
-	usersSyncedAt    port.Instant
-	loginsAtUserSync uint64
+	// usersSyncedAt is when a snapshot was last read for users. None is before usersPausedUntil.
+	usersSyncedAt, usersPausedUntil port.Instant
 	// copying is the snapshot being copied. It is nil while the lane reads it.
 	copying *sourceSnapshot
 	backoff fetchBackoff
@@ -97,7 +96,8 @@ type task struct {
 const (
 	taskPoll = iota
 	taskReplicate
-	taskSync
+	taskLeases
+	taskUsers
 	taskCompare
 	taskPromote
 	taskExpire
@@ -166,7 +166,8 @@ func (l *Leader) Tick() {
 		l.runIfDue(taskPreflight, l.PollInterval, l.publishPreflight)
 	}
 	if f.Phase == logentry.Shadowing {
-		l.runIfDue(taskSync, 5*l.PollInterval, l.syncLeasesAndUsers)
+		l.runIfDue(taskLeases, 5*l.PollInterval, l.pollLeases)
+		l.runIfDue(taskUsers, l.PollInterval, l.pollUsers)
 		l.runIfDue(taskCompare, l.PollInterval, l.compareIfDue)
 	}
 }
@@ -244,7 +245,7 @@ func (l *Leader) propose(r *logentry.Follow, done func(error)) {
 // reportErrors replicates the current task error, so that every member can report it.
 func (l *Leader) reportErrors(done func(error)) {
 	f := l.state()
-	tasks := []int{taskPromote, taskPoll, taskReplicate, taskSync, taskCompare,
+	tasks := []int{taskPromote, taskPoll, taskReplicate, taskLeases, taskUsers, taskCompare,
 		taskPreflight}
 	switch {
 	case f.Stopped != "", f.Phase == logentry.Thawing, f.Phase >= logentry.Frozen:

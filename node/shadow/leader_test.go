@@ -46,12 +46,13 @@ type rig struct {
 	// probeErrors are the results of CheckProbe, by endpoint.
 	probeErrors map[string]error
 	// draining says that streams stay open although the source is down.
-	draining bool
-	feeds    []*idleFeed
-	auth     bool
-	alarms   []string // beside the promotion's
-	added    []*pb.Member
-	entries  int // in the source's Raft log
+	draining     bool
+	feeds        []*idleFeed
+	auth         bool
+	alarms       []string // beside the promotion's
+	added        []*pb.Member
+	entries      int // in the source's Raft log, except AuthStatus
+	authRevision uint64
 	// leaderless says that only Status is served. unhashed endpoints fail in a comparison.
 	leaderless bool
 	unhashed   []string
@@ -155,8 +156,6 @@ func (r *rig) pass(d time.Duration) {
 	}
 }
 
-func (r *rig) Logins() uint64 { return 0 }
-
 func (r *rig) Log(port.Level, string, ...any) {}
 func (*rig) Muted() bool                      { return false }
 
@@ -234,8 +233,10 @@ func (r *rig) answer(endpoint string, request proto.Message) (proto.Message, err
 		}
 		return nil, rpctypes.ErrGRPCAuthNotEnabled
 	case *pb.AuthStatusRequest:
-		r.entries++
-		return &pb.AuthStatusResponse{Header: h, Enabled: r.auth}, nil
+		if !versionAtLeast(r.version, 5, 0) {
+			r.t.Errorf("AuthStatus crashes etcd %s", r.version)
+		}
+		return &pb.AuthStatusResponse{Header: h, Enabled: r.auth, AuthRevision: r.authRevision}, nil
 	case *pb.LeaseRevokeRequest:
 		r.entries++
 		if r.holds {

@@ -171,8 +171,15 @@ func (w *watchReplicator) next() {
 		return
 	}
 	if c, ok := w.nextBatch(w.PieceBytes); ok {
-		w.propose(&logentry.Follow{Kind: logentry.FollowChanges, Changes: c},
-			then(w.done, w.next))
+		r := &logentry.Follow{Kind: logentry.FollowChanges, Changes: c, Leases: w.newLeases(v, &c)}
+		w.fetchTTLs(w.feedEndpoint, r.Leases, func(err error) {
+			if err != nil {
+				w.failOver(w.feedEndpoint)
+				w.done(err)
+				return
+			}
+			w.proposeChanges(r, then(w.done, w.next))
+		})
 		return
 	}
 	if w.cancelResponse != nil {

@@ -13,13 +13,8 @@ import (
 
 // This file syncs the state that watches do not report: leases, users and roles.
 
-// syncLeasesAndUsers runs one round of taskSync.
-func (l *Leader) syncLeasesAndUsers(done func(error)) {
-	step := l.state().Step
-	runInOrder(done,
-		func(done func(error)) { l.syncLeases(step, false, done) },
-		func(done func(error)) { l.syncUsersIfDue(step, done) })
-}
+// pollLeases runs one round of taskLeases.
+func (l *Leader) pollLeases(done func(error)) { l.syncLeases(l.state().Step, false, done) }
 
 // maxTTLRequests limits the concurrent LeaseTimeToLive requests.
 var maxTTLRequests = mark.NewThreshold("follow.maxTTLRequests", 1, 32)
@@ -35,7 +30,7 @@ func (l *Leader) syncLeases(step uint64, refreshTTLs bool, done func(error)) {
 			for _, granted := range r.GetLeases() {
 				known, _ := v.Lease(granted.GetID())
 				known.ID = granted.GetID()
-				if refreshTTLs {
+				if refreshTTLs || known.TTL == goneTTL {
 					known.TTL = 0
 				}
 				leases = append(leases, known)
@@ -78,13 +73,7 @@ func (l *Leader) readTTLsFromSnapshot(
 	l.fetchSnapshot(endpoint, done, func(s *sourceSnapshot, done func(error)) {
 		markLeasesFromSnapshot.Hit()
 		s.close()
-		ttls := make(map[int64]int64, len(s.Leases)) // never iterated
-		for _, lease := range s.Leases {
-			ttls[lease.ID] = lease.TTL
-		}
-		for i := range leases {
-			leases[i].TTL = ttls[leases[i].ID]
-		}
+		s.fillTTLs(leases)
 		done(nil)
 	})
 }
@@ -160,28 +149,7 @@ func (l *Leader) proposeLeases(step uint64, leases []logentry.Lease, done func(e
 	next()
 }
 
-var (
-	markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
-	markLoginNoticed = mark.Rare(
-		"a login shows a shadow that its source has enabled authentication")
-)
-
-// syncUsersIfDue is time-based, because every call that reports on users adds to etcd's Raft log. A
-// successful login shows sooner that authentication was enabled.
-func (l *Leader) syncUsersIfDue(step uint64, done func(error)) {
-	logins := l.Source.Logins()
-	newlyEnabled := logins != l.loginsAtUserSync && !l.state().Users.Enabled
-	backlogNext := l.feed == nil && l.farBehind()
-	if backlogNext || !newlyEnabled && l.Now().Sub(l.usersSyncedAt) < l.Compare {
-		done(nil)
-		return
-	}
-	markLoginNoticed.HitIf(newlyEnabled)
-	l.syncUsers(step, then(done, func() {
-		l.loginsAtUserSync = logins
-		done(nil)
-	}))
-}
+var markUsersFetched = mark.Rare("a shadow fetches a snapshot for its users")
 
 // syncUsers copies the source's users and roles. Only a snapshot has their password hashes.
 func (l *Leader) syncUsers(step uint64, done func(error)) {
@@ -196,8 +164,8 @@ func (l *Leader) syncUsers(step uint64, done func(error)) {
 }
 
 // checkUsers reports whether the source's users have changed. With enabledOnly, it has only checked
-// whether authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions
-// only.
+// whether authentication is enabled: AuthStatus crashes any etcd 3.4 member. It is for promotions,
+// and fails if a member's version is unknown.
 func (c *client) checkUsers(endpoint string, done func(error), next func(changed, enabledOnly bool)) {
 	if !c.allAtLeast(5) {
 		c.fetchVersions(then(done, func() {

@@ -66,6 +66,10 @@ const (
 	Census
 )
 
+// GuardedShadows copies a lease's TTL together with its keys, and lets a shadow serve only root
+// while it cannot notice changes of its source's users. It is the same version as Census.
+const GuardedShadows = Census
+
 // Admission records each member's disk in the state. A new voter counts only once it has caught up,
 // and a repair is one change (node/members.md). It is the same version as FileNames.
 const Admission = FileNames

@@ -21,7 +21,7 @@ const (
 	// FollowBegin makes an empty cluster a shadow of Source.
 	FollowBegin FollowKind = 1 + iota
 	// FollowChanges replicates Changes from the source. In a copy, Revision is the end of the
-	// source's last gap, or 0.
+	// source's last gap, or 0. From format version GuardedShadows on, it first stores Leases.
 	FollowChanges
 	// FollowCompact compacts to Revision.
 	FollowCompact
@@ -60,6 +60,10 @@ const (
 	FollowCancel
 	// FollowPreflight records the leader's failed preflight checks in Text.
 	FollowPreflight
+
+	// FollowRootOnly sets Following.RootOnly if Revision is not 0, and otherwise clears it. It
+	// requires format version GuardedShadows.
+	FollowRootOnly
 )
 
 // Follow is a request that changes the state of a shadow. It travels as an unknown field of etcd's
@@ -119,7 +123,7 @@ func FollowOf(r *pb.InternalRaftRequest) *Follow {
 	}
 	f.Auth = decodeImportedAuth(d)
 	f.Changes = decodeChanges(d)
-	if d.Err() != nil || f.Kind < FollowBegin || f.Kind > FollowPreflight {
+	if d.Err() != nil || f.Kind < FollowBegin || f.Kind > FollowRootOnly {
 		return nil
 	}
 	return f
@@ -155,4 +159,5 @@ var followDescriptions = [...]string{
 	FollowAttest:    "members are stopped",
 	FollowCancel:    "cancel: ",
 	FollowPreflight: "preflight: ",
+	FollowRootOnly:  "whether only root is served",
 }

@@ -74,6 +74,5 @@ func (a ProbeResult) fix() string {
 		return fmt.Sprintf("Use https, with %[1]sCLIENT_CERT_AUTH=true and %[1]sTRUSTED_CA_FILE",
 			prefix)
 	}
-	return "Close that port as etcd's was, or enable authentication. A shadow copies that " +
-		"only every --follow-compare-interval"
+	return "Close that port as etcd's was, or enable authentication"
 }

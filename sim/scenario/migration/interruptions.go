@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	invariantReadOnly        = "a shadow adds no Raft entry to its source before a promotion"
+	invariantReadOnly        = "a shadow only reads its source before a promotion"
 	invariantFreezeRequested = "a shadow never freezes its source unasked"
 	invariantFenced          = "no unforced promotion succeeds after an unobserved thaw"
 	invariantExpires         = "an abandoned promotion expires"
@@ -120,6 +120,7 @@ func (s sourcePort) checkHarmless(request proto.Message) {
 		if s.hasEtcd34 {
 			s.failf("a shadow does not crash etcd 3.4", "%s sends AuthStatus", s.member.Replica)
 		}
+		return
 	case *pb.LeaseRevokeRequest:
 		if r.GetID() != 0 {
 			s.failf("a shadow changes no data of its source", "%s revokes %v", s.member.Replica, r)

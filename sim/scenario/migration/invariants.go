@@ -11,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -25,6 +26,8 @@ type observed struct {
 	// effect.
 	sourceTerm   uint64
 	bugTriggered bool
+	// oldFormat is set if the shadow has followed in a format that copies TTLs late.
+	oldFormat bool
 }
 
 // summary is a state without its keys.
@@ -81,8 +84,21 @@ func (p *pair) addChecks() {
 			previous := p.following
 			p.shadowState, p.following = summaryOf(v), *v.Following()
 			p.checkTransition(&previous)
+			p.checkTTLs(m, v)
 		}
 		return false
+	})
+}
+
+// checkTTLs requires that a forced promotion or a backup would have to guess no TTL.
+func (p *pair) checkTTLs(m *cluster.Process, v *statemachine.View) {
+	phase := v.Following().Phase
+	p.oldFormat = p.oldFormat || phase.Follows() && v.Format() < format.GuardedShadows
+	v.Leases(func(l logentry.Lease) bool {
+		if l.TTL == 0 && phase > logentry.Copying && !p.oldFormat {
+			p.failf("a shadow knows the TTL of each lease", "%s lacks that of %x", m.Replica, l.ID)
+		}
+		return true
 	})
 }
 

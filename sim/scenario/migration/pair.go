@@ -79,7 +79,7 @@ func Migrate(r *scenario.Run) {
 	defer p.shadow.Close()
 	p.current = p.shadow
 	p.shadow.On.Wiring.Add(func(m *cluster.Process, ports *node.Ports) {
-		ports.Follow = &shadow.Config{Source: newSourcePort(p, m), Endpoints: p.endpoints(),
+		ports.Follow = &shadow.Config{Source: sourcePort{p, m}, Endpoints: p.endpoints(),
 			Lane: m.Replica.Host.LaneApart("follow", time.Millisecond, 30*time.Millisecond)}
 	})
 	p.addChecks()

@@ -33,35 +33,6 @@ const (
 type sourcePort struct {
 	*pair
 	member *cluster.Process
-	logins *logins
-}
-
-// logins models the tokens of one process.
-type logins struct {
-	count uint64
-	// revisions holds the auth revision of each endpoint's token. It is never iterated.
-	revisions map[string]uint64
-}
-
-func newSourcePort(p *pair, member *cluster.Process) sourcePort {
-	return sourcePort{p, member, &logins{revisions: map[string]uint64{}}}
-}
-
-// Logins implements port.Source.
-func (s sourcePort) Logins() uint64 { return s.logins.count }
-
-// logIn counts a login if the endpoint requires a token, and the last one is outdated.
-func (s sourcePort) logIn(endpoint string) {
-	process := s.replica(endpoint).Process
-	if process == nil || process.Published == 0 {
-		return
-	}
-	v := process.Member.AcquireView()
-	defer v.Release()
-	if enabled, revision := v.Auth(); enabled && s.logins.revisions[endpoint] != revision {
-		s.logins.revisions[endpoint] = revision
-		s.logins.count++
-	}
 }
 
 func (p *pair) endpoints() (all []string) {
@@ -129,7 +100,6 @@ func forward[Req, Resp any](s sourcePort, endpoint string, u *call.Unary[Req, Re
 	invoke(s.pair, s.replica(endpoint), u, r, func(resp Resp, err error) {
 		var m proto.Message
 		if err == nil {
-			s.logIn(endpoint)
 			m, err = s.rewriteResponse(resp, endpoint == s.endpoints()[0])
 		}
 		s.inTurn(func() { done(m, err) })
@@ -161,6 +131,8 @@ func (s sourcePort) rewriteResponse(resp any, isFirstMember bool) (proto.Message
 		}
 		if s.hasEtcd34 && isFirstMember {
 			a.Version = "3.4.40"
+		} else if s.hasEtcd34 {
+			a.Version = "3.5.36" // a rolling upgrade spans one minor version
 		}
 	}
 	return resp.(proto.Message), nil

@@ -1,0 +1,95 @@
+package shadow
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
+)
+
+// This file keeps a following shadow's users current, as they protect the keys that it receives.
+
+// usersPauseFactor is the pause after a download for users, in multiples of its duration. So users
+// that change all the time do not keep the source busy with snapshots.
+const usersPauseFactor = 3
+
+// pollUsers runs one round of taskUsers. It copies the users if the source's auth revision has
+// changed. If the source cannot report that, the shadow serves only root.
+func (l *Leader) pollUsers(done func(error)) {
+	step, endpoint := l.state().Step, l.endpoint()
+	if l.reportsAuthRevision() {
+		callOrFail(l.client, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
+			if usersMarkOf(r.GetEnabled(), r.GetAuthRevision()) != l.state().Users {
+				l.refreshUsers(step, done)
+				return
+			}
+			l.setRootOnly(false, done)
+		})
+		return
+	}
+	// While the source is down, no keys arrive either. A new leader may still lack a version.
+	l.fetchHead(endpoint, done, func(int64) {
+		l.fetchVersions(func(error) {
+			if l.reportsAuthRevision() {
+				done(nil)
+				return
+			}
+			l.setRootOnly(true, then(done, func() { l.pollUsersOfOldSource(step, endpoint, done) }))
+		})
+	})
+}
+
+// reportsAuthRevision reports whether no member can be an etcd 3.4, which AuthStatus would crash.
+// The members of a cluster differ by at most one minor version.
+func (c *client) reportsAuthRevision() bool {
+	return c.allAtLeast(5) ||
+		slices.ContainsFunc(c.state().Source.Members, func(m logentry.SourceMember) bool {
+			return versionAtLeast(c.statuses[m.Endpoint].GetVersion(), 6, 0)
+		})
+}
+
+// pollUsersOfOldSource copies the users periodically, and once authentication is enabled. Calls
+// with root's certificate succeed either way, so only a login shows that.
+func (l *Leader) pollUsersOfOldSource(step uint64, endpoint string, done func(error)) {
+	switch {
+	case l.Now().Sub(l.usersSyncedAt) >= l.Compare:
+		l.refreshUsers(step, done)
+	case l.state().Users.Enabled:
+		done(nil)
+	default:
+		l.fetchAuthEnabled(endpoint, done, func(enabled bool) {
+			if !enabled {
+				done(nil)
+				return
+			}
+			l.refreshUsers(step, done)
+		})
+	}
+}
+
+// refreshUsers is syncUsers, unless it is too soon, or a backlog's snapshot will bring the users.
+func (l *Leader) refreshUsers(step uint64, done func(error)) {
+	began := l.Now()
+	if began < l.usersPausedUntil || l.feed == nil && l.farBehind() {
+		done(nil)
+		return
+	}
+	l.syncUsers(step, then(done, func() {
+		l.usersPausedUntil = l.Now().Add(usersPauseFactor * l.Now().Sub(began))
+		done(nil)
+	}))
+}
+
+func (l *Leader) setRootOnly(on bool, done func(error)) {
+	if l.state().RootOnly == on || l.View().Format() < format.GuardedShadows {
+		done(nil)
+		return
+	}
+	r := &logentry.Follow{Kind: logentry.FollowRootOnly}
+	if on {
+		r.Revision = 1
+	}
+	l.propose(r, done)
+}

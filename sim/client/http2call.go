@@ -144,7 +144,7 @@ func (c *http2Call) respond(r Reply) {
 	} else {
 		c.stream.finish(r.err(), func() { c.End(r) })
 	}
-	if c.lostBack {
+	if c.lostBack && !c.conn.Run.Healed { // a call that waits, as for a lock, may outlast the faults
 		c.stream.conn.breakSoon()
 	}
 }

@@ -3,8 +3,7 @@
 //
 // Every run ends with the same check: there is one cluster, every member has every acknowledged
 // write (except for any loss that the runbook documents), the hashes are equal, authentication is
-// still on, and a newly added member gets all data. A runbook that creates a cluster must leave
-// every member with ETCD_INITIAL_CLUSTER_STATE=existing.
+// still on, and a newly added member gets all data.
 //
 // # Writing a runbook
 //

@@ -160,7 +160,8 @@ func restoresThree(t *testing.T, from string) {
 func beginsHistories(t *testing.T, bucket, dir string) {
 	before := listed(t, bucket)[0]
 	restored := vacant(t)
-	says(t, "restore --keep-revisions --to-revision 4 --from", urlOf(bucket), "--data-dir", restored)
+	says(t, "restore --keep-revisions --to-revision 4 --from", urlOf(bucket),
+		"--data-dir", restored)
 	second := runBackups(t, configFor(restored), bucket, 2, 4)
 	forced := configFor(dir)
 	forced.ForceNewCluster = true

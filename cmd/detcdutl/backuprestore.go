@@ -188,10 +188,11 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	known := r.related.highestRevision()
 	if running := r.related.begunAt(r.revisions.start, series.History); running != "" {
 		warnings = append(warnings, fmt.Sprintf("the cluster of series %s has already begun at "+
-			"this revision. That is expected if this member belongs to it. Restore another cluster "+
-			"without --start-revision, or it reuses revisions.", running))
+			"this revision. That is expected if this member belongs to it. Restore another "+
+			"cluster without --start-revision, or it reuses revisions.", running))
 	} else if r.revisions.skips() && result.Revision < known {
-		advice := "Watchers would silently miss events. Restore again without a start revision or bump."
+		advice := "Watchers would silently miss events. Restore again without a start " +
+			"revision or bump."
 		if running := r.related.begunAt(result.Revision, series.History); running != "" {
 			advice = fmt.Sprintf("That is expected if this member belongs to the running cluster "+
 				"of series %s: then just start it. In another cluster: %s", running, advice)
@@ -205,8 +206,9 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	return p.printRestored(out.String(), restoreResult{
 		DataDir: r.restoration.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),
 		Member: fmt.Sprintf("%x", uint64(result.Member)),
-		Entry:  reached.Index, Revision: reached.Revision, StartRevision: r.revisions.first(reached.Revision),
-		Series: series.History, SameStateFlags: strings.Fields(flags), Warnings: warnings,
+		Entry:  reached.Index, Revision: reached.Revision,
+		StartRevision: r.revisions.first(reached.Revision),
+		Series:        series.History, SameStateFlags: strings.Fields(flags), Warnings: warnings,
 	})
 }
 

@@ -77,7 +77,8 @@ and the member's own --name and --initial-advertise-peer-urls. Start the members
 			if err != nil {
 				return err
 			}
-			opts.Revisions, err = revisions.choose(time.Now(), fileRevision(opts.Path), opts.DataDir)
+			opts.Revisions, err = revisions.choose(time.Now(), fileRevision(opts.Path),
+				opts.DataDir)
 			if err != nil {
 				return err
 			}

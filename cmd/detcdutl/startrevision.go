@@ -21,8 +21,9 @@ import (
 )
 
 // revisionHelp ends the help of the commands with revisionFlags.
-const revisionHelp = `Clients may have seen later revisions. So the new cluster skips revisions when it starts, and watchers
-reload. For a migration, or for programs that store revisions in 32 bits, give --keep-revisions.`
+const revisionHelp = `Clients may have seen later revisions. So the new cluster skips
+revisions when it starts, and watchers reload. For a migration, or for programs that store
+revisions in 32 bits, give --keep-revisions.`
 
 // revisionFlags choose the first revision of a new cluster.
 type revisionFlags struct {
@@ -65,11 +66,11 @@ func (r *revisionFlags) check(stderr io.Writer, f *pflag.FlagSet) (err error) {
 	case r.markCompacted != (r.bump > 0):
 		return badArgs("--mark-compacted required if --revision-bump > 0")
 	case r.bump > 1<<60: // revisions are signed: a larger bump could overflow, or be ignored
-		return badArgs("--bump-revision is too large: omit it, and the cluster skips enough revisions")
+		return badArgs("--bump-revision is too large: omit it, and the cluster skips enough")
 	case r.bump > 0 && r.bump < core.RevisionMargin:
 		fmt.Fprintf(stderr, "Warning: revisions are reused if more than %d writes were lost. Omit "+
-			"the bump, and the cluster skips enough. Do not derive a bump from raftIndex: one Raft "+
-			"entry of detcd holds many writes.\n", r.bump)
+			"the bump, and the cluster skips enough. Do not derive a bump from raftIndex: one "+
+			"Raft entry of detcd holds many writes.\n", r.bump)
 	}
 	return nil
 }
@@ -128,7 +129,8 @@ func (r *revisionFlags) sameState() string {
 // gapDue is set if the cluster chooses it.
 func (r *revisionFlags) printFirst(out io.Writer, restored int64, gapDue bool) {
 	if gapDue {
-		fmt.Fprintln(out, "The new cluster skips revisions when it starts, so that watchers reload.")
+		fmt.Fprintln(out,
+			"The new cluster skips revisions when it starts, so that watchers reload.")
 	} else if r.skips() {
 		fmt.Fprintf(out, "The new cluster begins at revision %d. Earlier revisions are compacted.\n",
 			r.first(restored))

@@ -15,9 +15,10 @@ func checkNoGapCrossed(w *parsedWatch) *linearizability.Violation {
 		}
 		for _, m := range w.responses {
 			if !m.created && !m.canceled && m.revision >= g.Next {
-				return w.violation("no watch crosses a gap", "it starts at revision %d, and reaches "+
-					"%d at %s, although the cluster has skipped from %d to %d",
-					w.firstRevision, m.revision, linearizability.FormatTime(m.stamp), g.Last, g.Next)
+				return w.violation("no watch crosses a gap", "it starts at revision %d, and "+
+					"reaches %d at %s, although the cluster has skipped from %d to %d",
+					w.firstRevision, m.revision, linearizability.FormatTime(m.stamp),
+					g.Last, g.Next)
 			}
 		}
 	}

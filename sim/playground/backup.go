@@ -84,7 +84,8 @@ func (s *Session) prepareRestore(file []byte) error {
 		fault.RepairDisks(replica)
 		replica.Host.Wipe() // a refused start may have left files
 		var err error
-		if machine, err = scenario.Restore(replica, file, founders, offline.Revisions{}); err != nil {
+		machine, err = scenario.Restore(replica, file, founders, offline.Revisions{})
+		if err != nil {
 			return err
 		}
 		fault.DisksOf(replica).Known = false

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -140,6 +142,29 @@ func TestSeries_AStopAloneDoesNotProveASuccessor(t *testing.T) {
 		c.writeAndUpload()
 		c.wantCandidates(original, c.series())
 	})
+	// With equal numbers of writes, both logs end at the same index and term.
+	for _, writes := range []int{5, 20} {
+		t.Run(fmt.Sprintf("it has %d other writes", writes), func(t *testing.T) {
+			c, l := newBackupCluster(t, 1)
+			c.run(time.Minute)
+			l.kill()
+			image, bucket := l.disk.Clone(), c.bucket
+			l.open()
+			original := c.series()
+			c.leader().overwrites(5)
+			c.stopCleanly(l)
+			c.bucket = nil // the clone first runs without --backup-to
+			l.disk = image
+			c.reboot(l)
+			c.run(time.Minute)
+			c.leader().overwrites(writes)
+			l.kill()
+			c.bucket = bucket
+			c.reboot(l)
+			c.writeAndUpload()
+			c.wantCandidates(original, c.series())
+		})
+	}
 	t.Run("the other members went on", func(t *testing.T) {
 		c, l := newBackupCluster(t, 3)
 		original := c.series()
@@ -152,6 +177,80 @@ func TestSeries_AStopAloneDoesNotProveASuccessor(t *testing.T) {
 		c.writeAndUpload()
 		c.wantCandidates(original, c.series())
 	})
+}
+
+// clone starts copies of the members' disks in another world, with a copy of the bucket.
+func (c *cluster) clone() *cluster {
+	other, _ := newBackupCluster(c.t, len(c.members))
+	other.killAll()
+	other.run(10 * time.Minute)
+	other.bucket.Take(c.bucket)
+	for i, s := range other.members {
+		s.disk = c.members[i].disk.Clone()
+	}
+	other.reboot(other.members...)
+	return other
+}
+
+// receiveSeries copies a series from another cluster's bucket, as if they shared one.
+func (c *cluster) receiveSeries(from *cluster, series string) {
+	_ = from.bucket.List(series+"/", "", func(name string, _ int64) bool {
+		object, _ := from.bucket.Get(name) // the bucket is healthy
+		content, _ := io.ReadAll(object)
+		c.bucket.Set(name, content)
+		return true
+	})
+}
+
+// The restore runbook stops the original, which then has exactly the state that was copied.
+func TestSeries_ACloneDoesNotReplaceAnOriginalThatStopsLater(t *testing.T) {
+	for _, members := range []int{1, 3} {
+		c, l := newBackupCluster(t, members)
+		l.overwrites(3)
+		c.run(time.Minute)
+		original := c.series()
+		clone := c.clone()
+		clone.writeAndUpload()
+		for _, s := range c.members {
+			if s != l {
+				c.stopCleanly(s)
+			}
+		}
+		c.stopCleanly(l)
+		clone.receiveSeries(c, original)
+		clone.wantCandidates(original, clone.series())
+
+		clone.bucket.Changed = func(name string, _ int64, _ bool) {
+			if strings.HasPrefix(name, original+"/") {
+				t.Errorf("the clone has changed %s", name)
+			}
+		}
+		clone.leader().member.env.Config().BackupKeep = time.Second
+		for range 5 {
+			clone.leader().uploadsFullBackups(1)
+			clone.run(time.Minute)
+		}
+	}
+}
+
+func TestSeries_ACloneDoesNotReplaceAnOriginalThatRestarts(t *testing.T) {
+	for _, members := range []int{1, 3} {
+		c, l := newBackupCluster(t, members)
+		l.overwrites(3)
+		c.run(time.Minute)
+		original := c.series()
+		c.stopCleanly(c.members...)
+		clone := c.clone()
+		clone.writeAndUpload()
+		for _, s := range c.members {
+			s.open()
+		}
+		c.writeAndUpload() // a real member publishes its URLs at each start
+		c.receiveSeries(clone, clone.series())
+		c.wantCandidates(original, clone.series())
+		c.stopCleanly(c.members...)
+		c.wantCandidates(original, clone.series())
+	}
 }
 
 func TestSeries_ARollingRebootKeepsIt(t *testing.T) {

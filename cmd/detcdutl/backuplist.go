@@ -25,9 +25,10 @@ func backupListCommand(p *printer) *cobra.Command {
 
 URL is the members' --backup-to. A cluster starts a new backup series when it is bootstrapped,
 restored, recovered or force-started. After a reboot or a move of all members, and in a clone, the
-new series continues the old one, and includes its objects. The old one is not listed separately if
-a clean stop closed it, and it has no other successor. The most recent series is listed last. Any
-point within a span can be restored, and none within a gap. A base is a full backup.
+new series continues the old one, and includes its objects. "needs" names the series that hold them,
+and the points that are lost if you delete those. The old one is not listed separately if its only
+successor began from its last clean stop. The most recent series is listed last. Any point within a
+span can be restored, and none within a gap. A base is a full backup.
 
 Only object names are read, so this needs no key and detects no corruption or fork. A series' origin
 may be inferred from its oldest object, and be wrong once its beginning has been pruned.
@@ -78,6 +79,37 @@ type seriesListing struct {
 	// Origin is nil for the oldest series. Successors continue or follow this one.
 	Origin     *seriesOrigin `json:"origin,omitempty"`
 	Successors []string      `json:"successors,omitempty"`
+	// Needs is nil if the series restores all of Spans from its own objects.
+	Needs *dependency `json:"needs,omitempty"`
+}
+
+// dependency describes the predecessors whose objects a series uses.
+type dependency struct {
+	Series []string `json:"series"`
+	// Before is the series' first own full backup, or nil if it has none.
+	Before *point `json:"before,omitempty"`
+}
+
+func dependencyOf(c *archive.Catalog, spans []archive.RestorableInterval) *dependency {
+	if len(c.Needs) == 0 {
+		return nil
+	}
+	for _, s := range spans {
+		for _, o := range s.FullBackups {
+			if o.History == c.History {
+				return &dependency{Series: c.Needs, Before: new(pointOf(o.Point))}
+			}
+		}
+	}
+	return &dependency{Series: c.Needs}
+}
+
+func (d *dependency) String() string {
+	series := "series " + strings.Join(d.Series, ", ")
+	if d.Before == nil {
+		return series + " for ALL points: it has no full backup of its own yet"
+	}
+	return fmt.Sprintf("%s for the points before its own first full backup, at %v", series, d.Before)
 }
 
 // point is an archive.Point in JSON output.
@@ -122,7 +154,7 @@ func listingOf(c *archive.Catalog, spans []archive.RestorableInterval) seriesLis
 	objects := slices.Concat(c.FullBackups, c.Logs, c.EtcdSnapshots)
 	l := seriesListing{History: c.History, Objects: len(objects), Bytes: c.Stored(),
 		Spans: []listedSpan{}, Gaps: []interval{}, EtcdFiles: []listedFile{},
-		Writer: c.Head().Writer}
+		Writer: c.Head().Writer, Needs: dependencyOf(c, spans)}
 	var end archive.Point
 	for i, s := range spans {
 		if i > 0 {
@@ -154,6 +186,9 @@ func (l *seriesListing) write(w io.Writer) {
 	fmt.Fprintf(w, "Series %s: %s, %s\n", l.History, pluralize(l.Objects, "object"), formatBytes(l.Bytes))
 	if l.Origin != nil {
 		fmt.Fprintf(w, "  origin   %v\n", l.Origin)
+	}
+	if l.Needs != nil {
+		fmt.Fprintf(w, "  needs    %v\n", l.Needs)
 	}
 	if len(l.Successors) > 0 {
 		fmt.Fprintf(w, "  next     %s\n", strings.Join(l.Successors, ", "))

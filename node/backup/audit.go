@@ -25,6 +25,11 @@ var recentSegments = mark.NewThreshold("shipper.recentSegments", 4, 500)
 // probeInterval returns the time between two probes, which is a minute by default.
 func probeInterval(env *core.Env) time.Duration { return 12 * env.Config().Limits.UploadInterval }
 
+// listingHeadStart is how long a term's first upload waits for a listing: 3 s by default.
+func listingHeadStart(env *core.Env) time.Duration {
+	return env.Config().Limits.UploadInterval * 3 / 5
+}
+
 // audit compares a listing with the cluster's uploads. A probe covers the newest full backup and
 // the recent segments. A survey covers all segments since that backup, and the etcd snapshot file.
 type audit struct {

@@ -21,6 +21,8 @@ type ownership struct {
 	askAt port.Instant
 	// giveUpAt is when a leader stops asking its peers, or 0 before it has asked.
 	giveUpAt port.Instant
+	// earlierStates has the archive.CloseID of the last entries before a leader's term.
+	earlierStates []uint64
 }
 
 // The second byte of a wire.KindSeries message. The name of the series follows.

@@ -58,6 +58,8 @@ type run struct {
 	forked bool
 	// needsOrigin is set until the bucket names the series' predecessor.
 	needsOrigin bool
+	// lookup precedes each attempt to upload that marker. Otherwise it is nil.
+	lookup *closeLookup
 	// recent is where a probe starts to compare the log.
 	recent position
 	// probed is set once the bucket has been listed.

@@ -256,6 +256,9 @@ func (s *Uploader) Tick(now port.Instant) {
 		s.env.Machine().Phase() == logentry.Copying {
 		return
 	}
+	if s.owner.earlierStates == nil {
+		s.rememberEarlierStates()
+	}
 	if s.env.Machine().Format() < s.env.Config().FloorFormat() {
 		return // an upload could not be recorded yet
 	}
@@ -289,7 +292,7 @@ func (s *Uploader) startRun(state statemachine.BackupProgress, now port.Instant)
 		ownFrom: s.log.LastTermStart(),
 		// The first probe gets a head start, so that a disk that was rolled back in place usually
 		// leaves the series before it uploads.
-		uploadAt:     now.Add(s.env.Config().Limits.UploadInterval * 3 / 5),
+		uploadAt:     now.Add(listingHeadStart(s.env)),
 		routineAt:    now.Add(probeInterval(s.env)),
 		probeAt:      now,
 		surveyAt:     now,

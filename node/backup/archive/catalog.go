@@ -15,6 +15,8 @@ type Catalog struct {
 	History string
 	// Origin names its predecessor, or is zero. ListFrom includes the objects that it inherits.
 	Origin Marker
+	// Needs names the predecessors that hold these objects or lead to them, oldest first.
+	Needs []string
 	// FullBackups are the full backups, Logs the log segments, and EtcdSnapshots the etcd snapshot
 	// files.
 	FullBackups, Logs, EtcdSnapshots []Object

@@ -41,6 +41,18 @@ func (l Lineage) has(history string) bool {
 	return slices.ContainsFunc(l, func(p lineagePart) bool { return p.history == history })
 }
 
+// neededFor returns the predecessors from the oldest that has one of the objects. A later one is
+// needed even without objects, as its marker leads there.
+func (l Lineage) neededFor(objects []Object) (names []string) {
+	for _, p := range l[:len(l)-1] {
+		if names != nil ||
+			slices.ContainsFunc(objects, func(o Object) bool { return o.History == p.history }) {
+			names = append(names, p.history)
+		}
+	}
+	return names
+}
+
 // List returns the objects of a kind that end at entry from or later, until accept returns false.
 func (l Lineage) List(b port.Bucket, kind Kind, from uint64,
 	accept func(Object) bool) (found []Object, err error) {

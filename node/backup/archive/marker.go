@@ -3,6 +3,7 @@ package archive
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,16 +25,23 @@ type Marker struct {
 	Follows string
 	// Inherited is the last entry for which the series uses its predecessor's objects.
 	Inherited uint64
+	// CloseID is the CloseID of the state at a clean stop. With Follows, it is that of the
+	// predecessor's stop from which the cluster has restarted, or 0 if there is no proof of that.
+	CloseID uint64
 }
+
+// CloseID identifies the state at an entry. A term would not: a clone elects leaders in the same
+// terms as its original.
+func CloseID(index, stateHash uint64) uint64 { return LinkID(0, Point{Index: index}, stateHash) }
 
 // Name returns the marker's name in the bucket.
 func (m Marker) Name() string {
 	name := namePrefix(m.History, markerDir, m.Index) + "-" +
 		time.UnixMilli(m.UnixMs).UTC().Format(timeLayout)
 	if m.Follows == "" {
-		return name + "-closed"
+		return fmt.Sprintf("%s-closed-%016x", name, m.CloseID)
 	}
-	return fmt.Sprintf("%s-follows-%d-%s", name, m.Inherited, m.Follows)
+	return fmt.Sprintf("%s-follows-%016x-%d-%s", name, m.CloseID, m.Inherited, m.Follows)
 }
 
 // Put uploads the marker.
@@ -48,8 +56,8 @@ func (m Marker) Put(b port.Bucket) error {
 // ParseMarker parses a marker's name. It returns false for other objects.
 func ParseMarker(name string) (m Marker, ok bool) {
 	history, rest, _ := strings.Cut(name, "/"+markerDir+"/")
-	parts := strings.SplitN(rest, "-", 5)
-	if len(parts) < 3 || history == "" || strings.Count(name, "/") != 2 {
+	parts := strings.SplitN(rest, "-", 6)
+	if len(parts) < 4 || history == "" || strings.Count(name, "/") != 2 {
 		return m, false
 	}
 	// Parse errors are caught by the final comparison with Name.
@@ -57,9 +65,10 @@ func ParseMarker(name string) (m Marker, ok bool) {
 	m.Index, _ = strconv.ParseUint(parts[0], 10, 64)
 	timestamp, _ := time.Parse(timeLayout, parts[1])
 	m.UnixMs = timestamp.UnixMilli()
-	if len(parts) == 5 {
-		m.Inherited, _ = strconv.ParseUint(parts[3], 10, 64)
-		m.Follows = parts[4]
+	m.CloseID, _ = strconv.ParseUint(parts[3], 16, 64)
+	if len(parts) == 6 {
+		m.Inherited, _ = strconv.ParseUint(parts[4], 10, 64)
+		m.Follows = parts[5]
 	}
 	return m, m.Name() == name
 }
@@ -87,12 +96,34 @@ func (all markers) origin() Marker {
 	return Marker{}
 }
 
-// closedAt returns the last entry at the latest clean stop, or 0.
-func (all markers) closedAt() (index uint64) {
+// lastClose returns the marker of the latest clean stop, or zero.
+func (all markers) lastClose() (last Marker) {
 	for _, m := range all {
 		if m.Follows == "" {
-			index = m.Index
+			last = m
 		}
 	}
-	return index
+	return last
+}
+
+// restartedFrom reports whether a series began after its predecessor's stop, and with that state.
+// A retry or a new leader may upload a second origin, which can have seen a later stop.
+func (all markers) restartedFrom(stop Marker) bool {
+	return !slices.ContainsFunc(all, func(m Marker) bool {
+		return m.Follows != "" && m.CloseID != stop.CloseID
+	})
+}
+
+// ReadCloseID returns the CloseID that a successor may name, if it has had that state: the one in
+// its own origin, or else that of its predecessor's latest clean stop. 0 means none.
+func ReadCloseID(b port.Bucket, successor, predecessor string) (uint64, error) {
+	own, err := listMarkers(b, successor)
+	if origin := own.origin(); err != nil || origin.Follows != "" {
+		return origin.CloseID, err
+	}
+	all, err := listMarkers(b, predecessor)
+	if err != nil {
+		return 0, err
+	}
+	return all.lastClose().CloseID, nil
 }

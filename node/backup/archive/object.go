@@ -11,8 +11,8 @@
 //
 // Bucket format 3 adds markers (marker.go), and its full backups have values as they are stored.
 //
-//	HISTORY/mark/INDEX-TIME-follows-ENTRY-OTHER   the series continues OTHER after ENTRY
-//	HISTORY/mark/INDEX-TIME-closed                a clean stop has uploaded all writes
+//	HISTORY/mark/INDEX-TIME-follows-ID-ENTRY-OTHER   the series continues OTHER after ENTRY
+//	HISTORY/mark/INDEX-TIME-closed-ID                a clean stop has uploaded all writes
 //
 // A name contains the Point at which its object ends. So a listing shows the restorable intervals
 // without an encryption key, and there is no index to maintain. Objects are immutable. Two leaders

@@ -74,6 +74,7 @@ func ListFrom(b port.Bucket, history string, entry uint64) (c *Catalog, err erro
 		}
 		slices.SortStableFunc(c.Logs, compareByEnd)
 		if first == 0 || slices.Contains(c.Trunk().FullBackups, c.FullBackups[0]) {
+			c.Needs = lineage.neededFor(slices.Concat(c.FullBackups, c.Logs))
 			return c, nil
 		}
 	}

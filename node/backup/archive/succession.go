@@ -8,8 +8,8 @@ import (
 )
 
 // A clone of a quiet cluster looks like its restart. So a successor replaces a series only if it is
-// the only one, a clean stop has closed that series, and the successor had all entries of that
-// stop. Only then does a restore choose the successor unasked, and a leader prune the predecessor.
+// the only one, and began after that series' latest clean stop, with the state of that stop. Only
+// then does a restore choose the successor unasked, and a leader prune the predecessor.
 
 // succession is a bucket's series and their markers.
 type succession struct {
@@ -46,13 +46,16 @@ func readSuccession(b port.Bucket) (*succession, error) {
 
 // replacement returns the series that replaces another, or "".
 func (s *succession) replacement(history string) (string, error) {
-	closedAt, successors := s.markers[history].closedAt(), s.successors[history]
-	if closedAt == 0 || len(successors) != 1 || successors[0].Index < closedAt {
+	stop, successors := s.markers[history].lastClose(), s.successors[history]
+	if stop.Index == 0 || len(successors) != 1 {
+		return "", nil
+	}
+	if !s.markers[successors[0].History].restartedFrom(stop) {
 		return "", nil
 	}
 	for _, kind := range []Kind{FullBackup, Log} {
 		reopened := false
-		err := Alone(history).forEach(s.bucket, kind, closedAt+1, func(Object) bool {
+		err := Alone(history).forEach(s.bucket, kind, stop.Index+1, func(Object) bool {
 			reopened = true
 			return false
 		})
@@ -123,7 +126,7 @@ func (l Lineage) obsoleteMarkers(b port.Bucket, before uint64) (obsolete []Marke
 		if err != nil {
 			return nil, err
 		}
-		superseded := min(before, all.closedAt())
+		superseded := min(before, all.lastClose().Index)
 		for _, m := range all {
 			if empty || m.Follows == "" && m.Index < superseded {
 				obsolete = append(obsolete, m)

@@ -144,7 +144,7 @@ func TestBucket_ACloneLeavesTheOriginalsSeriesAlone(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
-	for _, how := range []string{"quiet", "slow"} {
+	for _, how := range []string{"quiet", "slow", "stopped"} {
 		t.Run(how, func(t *testing.T) {
 			s3 := buckettest.StartFake(t)
 			far := buckettest.NewProxy(t, s3)
@@ -157,11 +157,14 @@ func TestBucket_ACloneLeavesTheOriginalsSeriesAlone(t *testing.T) {
 			series := seriesOf(t, m, "")
 			awaitAllUploaded(t, m)
 
-			// A crash and a restart in place keep the series.
-			m.kill()
-			noError(t, os.CopyFS(clone.dir, os.DirFS(m.dir)))
-			m.start()
-			c.awaitServing()
+			if how == "stopped" { // the original will stop cleanly, with the state of the copy
+				noError(t, os.CopyFS(clone.dir, os.DirFS(m.dir)))
+			} else { // a crash and a restart in place keep the series
+				m.kill()
+				noError(t, os.CopyFS(clone.dir, os.DirFS(m.dir)))
+				m.start()
+				c.awaitServing()
+			}
 			if how == "slow" { // the original has written since, and the clone cannot list
 				want["later"] = "1"
 				put(t, newClient(t, m), "later", "1")
@@ -185,6 +188,9 @@ func TestBucket_ACloneLeavesTheOriginalsSeriesAlone(t *testing.T) {
 			noError(t, err)
 			awaitAllUploaded(t, clone)
 			clone.kill()
+			if how == "stopped" {
+				m.stopCleanly()
+			}
 			c.loseAll()
 
 			out, err := b.command(ownUtl(t), b.restoring(c, m)...).CombinedOutput()

@@ -42,9 +42,9 @@ func (m *Machine) Rebase(index, term uint64) {
 }
 
 // ResetClusterIdentity drops the rest of the old cluster's identity, for a new cluster with none of
-// its members: alarms, cluster version, downgrade and shadow state. tokenKey replaces the token
-// signing key, if authentication is enabled.
-func (m *Machine) ResetClusterIdentity(tokenKey []byte) {
+// its members: alarms, cluster version, downgrade and shadow state. It also drops the secret
+// that signed its tokens.
+func (m *Machine) ResetClusterIdentity() {
 	for _, a := range m.alarms.Rows() {
 		m.alarms.Delete(a)
 	}
@@ -53,7 +53,7 @@ func (m *Machine) ResetClusterIdentity(tokenKey []byte) {
 	}
 	m.following = Following{}
 	if m.auth.enabled {
-		m.setTokenKey(tokenKey)
+		m.setTokenKey([]byte(RestoredTokenKey))
 	}
 	m.clusterVersion = ""
 	m.downgrade = Downgrade{}

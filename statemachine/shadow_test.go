@@ -220,7 +220,7 @@ func TestFollow_FormatStays(t *testing.T) {
 
 func TestFollow_ARestoredShadowIsNone(t *testing.T) {
 	s := goldenShadow(t)
-	s.ResetClusterIdentity([]byte("another key"))
+	s.ResetClusterIdentity()
 	if l, _ := s.Lease(9); s.following.Phase != logentry.NoShadow || s.staged.Len() > 0 ||
 		l.TTL != UnknownTTL {
 		t.Errorf("%+v, %d pieces, %+v", s.following, s.staged.Len(), l)

@@ -67,7 +67,7 @@ and the member's own --name and --initial-advertise-peer-urls.`,
 				return dir.State(func(imported *statemachine.Imported) error {
 					members = slices.Clone(imported.Members)
 					return b.Change(imported)
-				}, b.TokenKey)
+				})
 			}
 			opts.KeepRevisions = true // no write is lost
 			result, err := offlinedir.RestoreBackup(opts)

@@ -93,7 +93,7 @@ func (d *Dir) describe(dataDir string) (_ *boot.Etcd, err error) {
 		if etcd.Restored { // must equal the state that detcdutl restores for other members
 			return d.importDatabase(b.Change)
 		}
-		return d.State(b.Change, b.TokenKey)
+		return d.State(b.Change)
 	}
 	if etcd.Restored {
 		etcd.Bumped, err = d.bumped()

@@ -62,7 +62,7 @@ func begun(t *testing.T) *statemachine.Machine {
 
 // apply applies requests as entries of detcd's own log.
 func apply(m *statemachine.Machine, requests ...*pb.InternalRaftRequest) {
-	t := newReplayer(m, 7, nil)
+	t := newReplayer(m, 7)
 	for _, r := range requests {
 		t.propose(logentry.NewBatch(logentry.Origin{}, []*pb.InternalRaftRequest{r}))
 	}
@@ -123,9 +123,9 @@ func readMachine(t *testing.T, dir string) (*Dir, *statemachine.Machine) {
 	}
 	m, err := d.State(func(with *statemachine.Imported) error {
 		offline.SetInitialState(with, []core.Peer{{ID: 8, Name: "new", PeerURLs: []string{"http://127.0.0.1:2"}}})
-		with.Auth.TokenKey = []byte("key")
+		with.Auth.TokenKey = []byte(statemachine.RestoredTokenKey)
 		return nil
-	}, func(*statemachine.View) string { return "key" })
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func TestOpen_UsersAreJudgedAsByEtcd(t *testing.T) {
 		by("bob", 7, &pb.InternalRaftRequest{AuthDisable: &pb.AuthDisableRequest{}}),
 	)
 	_, got := read(t, dir)
-	if on, revision := got.Auth(); !on || revision != 7 || string(got.TokenKey()) != "key" {
+	if on, revision := got.Auth(); !on || revision != 7 || !got.HasRestoredTokenKey() {
 		t.Errorf("authentication on %v, revision %d, key %q", on, revision, got.TokenKey())
 	}
 	for user, password := range map[string]string{"root": "secret", "bob": "old way"} {

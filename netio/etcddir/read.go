@@ -183,13 +183,12 @@ func (d *Dir) importDatabase(change func(*statemachine.Imported) error) (*statem
 }
 
 // State builds a state from the database and the WAL. change is passed to etcddb.File.Import, and
-// must set the new cluster's members. tokenKey creates the token signing key if the WAL enables
-// authentication.
+// must set the new cluster's members.
 //
 // All entries are applied, even those not marked as committed. etcd records the commit index
 // shortly after it acknowledges a write, so they may have been acknowledged. The others belong to
 // requests whose clients do not know the outcome.
-func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*statemachine.View) string) (*statemachine.Machine, error) {
+func (d *Dir) State(change func(*statemachine.Imported) error) (*statemachine.Machine, error) {
 	m, err := d.importDatabase(change)
 	if err != nil {
 		return nil, err
@@ -197,7 +196,7 @@ func (d *Dir) State(change func(*statemachine.Imported) error, tokenKey func(*st
 	initial := m.Published()
 	index, term := initial.Applied()
 	members, confState := initial.Members(), initial.ConfState()
-	re := newReplayer(m, members[0].ID, tokenKey)
+	re := newReplayer(m, members[0].ID)
 	if err := d.log.visitEntries(d.Stored, func(e *raftpb.Entry) error {
 		if e.GetType() != raftpb.EntryNormal {
 			return nil

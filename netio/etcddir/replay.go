@@ -18,16 +18,15 @@ import (
 // replayer applies etcd's WAL entries to a state. Requests mean the same in etcd and detcd, except
 // for their caller and passwords.
 type replayer struct {
-	machine  *statemachine.Machine
-	tokenKey func(*statemachine.View) string
-	origin   logentry.Origin
+	machine *statemachine.Machine
+	origin  logentry.Origin
 }
 
 // newReplayer upgrades m to the lowest format version in which every request has an effect. It goes
 // no further, so that earlier builds import the same state, and because format.ReadSets expects
 // entries to carry their proposer's read set, which etcd's lack. proposer is any member.
-func newReplayer(m *statemachine.Machine, proposer uint64, tokenKey func(*statemachine.View) string) *replayer {
-	re := &replayer{machine: m, tokenKey: tokenKey, origin: logentry.Origin{Proposer: proposer, Incarnation: 1}}
+func newReplayer(m *statemachine.Machine, proposer uint64) *replayer {
+	re := &replayer{machine: m, origin: logentry.Origin{Proposer: proposer, Incarnation: 1}}
 	re.propose(&logentry.Proposal{Raise: format.Authors})
 	return re
 }
@@ -67,7 +66,7 @@ func (re *replayer) apply(e *raftpb.Entry) error {
 	caller.Sign(r)
 	switch {
 	case r.AuthEnable != nil:
-		r.Authenticate = &pb.InternalAuthenticateRequest{SimpleToken: re.tokenKey(re.machine.Publish())}
+		r.Authenticate = &pb.InternalAuthenticateRequest{SimpleToken: statemachine.RestoredTokenKey}
 	case r.AuthUserAdd.GetOptions().GetNoPassword():
 		r.AuthUserAdd.HashedPassword = ""
 	case r.AuthUserAdd != nil:

@@ -39,7 +39,7 @@ func TestTail_RefusesWhatOnlyEtcdCanTell(t *testing.T) {
 	plain := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put("k", "v").Put}}
 	nested := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: txn(plain).Txn}}
 	full := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}
-	log := newReplayer(begun(t), 7, nil)
+	log := newReplayer(begun(t), 7)
 	for i, step := range []struct {
 		entry   []byte
 		refusal string
@@ -64,7 +64,7 @@ func TestTail_TakesANestedDeletionWithoutSpace(t *testing.T) {
 	inner := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestDeleteRange{
 		RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("k")}}}}}
 	nested := &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: inner}}
-	log := newReplayer(begun(t), 7, nil)
+	log := newReplayer(begun(t), 7)
 	for _, r := range []*pb.InternalRaftRequest{
 		{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}},
 		{Txn: &pb.TxnRequest{Success: []*pb.RequestOp{nested}}},

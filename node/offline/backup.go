@@ -1,13 +1,10 @@
 package offline
 
 import (
-	"crypto/hmac"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"strings"
 
 	"github.com/detcd/detcd/node/backup/etcddb"
@@ -27,9 +24,6 @@ type NewCluster struct {
 type RestoreHooks struct {
 	// Change is passed to etcddb.File.Import.
 	Change func(*statemachine.Imported) error
-	// TokenKey returns the initial token signing key, for a state in which authentication is
-	// enabled later.
-	TokenKey func(*statemachine.View) string
 	// RecoverAsNew is Change for a state that is already built, with its large values in External.
 	RecoverAsNew func(*statemachine.Machine)
 	External     store.External
@@ -53,15 +47,10 @@ func (c *NewCluster) RestoreHooks(outside store.External) RestoreHooks {
 				state.Compacted = state.Revision
 			}
 			if state.Auth.Enabled {
-				state.Auth.TokenKey = restoredTokenKey(c.ID, func(yield func(name, hash []byte) bool) {
-					for _, u := range state.Auth.Users {
-						yield(u.GetName(), u.GetPassword())
-					}
-				})
+				state.Auth.TokenKey = []byte(statemachine.RestoredTokenKey)
 			}
 			return nil
 		},
-		TokenKey:     c.tokenKey,
 		RecoverAsNew: c.resetCluster,
 		External:     outside,
 		check: func(m *statemachine.Machine) error {
@@ -71,21 +60,12 @@ func (c *NewCluster) RestoreHooks(outside store.External) RestoreHooks {
 	}
 }
 
-func (c *NewCluster) tokenKey(v *statemachine.View) string {
-	return string(restoredTokenKey(c.ID, func(yield func(name, hash []byte) bool) {
-		for _, name := range v.Users() {
-			hash, _ := v.PasswordHash(name)
-			yield([]byte(name), hash)
-		}
-	}))
-}
-
 func (c *NewCluster) resetCluster(machine *statemachine.Machine) {
 	var initial statemachine.Imported
 	SetInitialState(&initial, c.Members)
 	machine.RecoverAsNew(initial.Members, initial.ConfState)
 	machine.Rebase(initial.Index, initial.Term)
-	machine.ResetClusterIdentity([]byte(c.tokenKey(machine.Publish())))
+	machine.ResetClusterIdentity()
 	skip, _ := c.skip(machine.Revision()) // RestoreHooks.check reports the error
 	machine.SkipRevisions(skip)
 }
@@ -157,15 +137,4 @@ func (b *Backup) State(change func(*statemachine.Imported) error) (machine *stat
 		return err
 	})
 	return machine, err
-}
-
-// restoredTokenKey derives the initial token signing key of a restored cluster. All members need
-// the same key, and share only the backup. Anyone with the backup can derive it too, so a member
-// replaces it before it serves clients.
-func restoredTokenKey(cluster uint64, users iter.Seq2[[]byte, []byte]) []byte {
-	h := hmac.New(sha256.New, fmt.Appendf(nil, "detcd cluster %x", cluster))
-	for name, hash := range users {
-		fmt.Fprintf(h, "%q %q\n", name, hash)
-	}
-	return hex.AppendEncode([]byte(statemachine.RestoredTokenKey), h.Sum(nil))
 }

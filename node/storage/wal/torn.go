@@ -20,8 +20,9 @@ const (
 	// commitBytes is the size of the commit index, the last field of a batch.
 	commitBytes = 8
 	// kindDiscarded replaces the kind of a torn batch's first record while the batch is zeroed.
-	// No single bit flip turns a real kind into it.
-	kindDiscarded = 0xff
+	// No single bit flip turns a real kind into it, and it is no fill pattern, such as the 0xff of
+	// erased flash.
+	kindDiscarded = 0xd7
 )
 
 var (
@@ -40,7 +41,7 @@ func (r *reader) isTorn(batchStart, off int64, t tail) (bool, error) {
 		return false, err
 	}
 	f, plausible := parseFrame(b, r.size-off)
-	if f.kind == kindDiscarded {
+	if f.kind == kindDiscarded && off == batchStart {
 		return true, nil
 	}
 	if t.last != nil {

@@ -100,6 +100,15 @@ func TestOpen_NoFlippedBitLosesTheLastBatch(t *testing.T) {
 	})
 }
 
+func TestOpen_RefusesErasedFlash(t *testing.T) {
+	batch := Batch{Entries: entries(256, 2, 1, "text"), HardState: hard(1, 7, 257)}
+	b := writeLastBatch(t, batch, 0)
+	d := b.changed(func(s []byte) { copy(s[b.start:], bytes.Repeat([]byte{0xff}, sectorBytes)) })
+	if _, _, err := Open(d, testID, tornOptions); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("a sector of 0xff gives the error %v", err)
+	}
+}
+
 func TestOpen_RefusesAGarbledLastBatch(t *testing.T) {
 	eachLastBatch(t, func(t *testing.T, b lastBatch) {
 		d := b.changed(func(segment []byte) {

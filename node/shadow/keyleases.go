@@ -5,6 +5,7 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -21,6 +22,9 @@ var markLeaseGone = mark.Rare("a shadow receives a key whose lease has already e
 // among them, as its id may have been granted again. A staged piece has none: the piece that
 // completes its revision brings them, since a poll may remove a lease that has no keys yet.
 func (b *batcher) newLeases(v *statemachine.View, c *logentry.Changes) (leases []logentry.Lease) {
+	if v.Format() < format.GuardedShadows {
+		return nil // the entry could not carry them
+	}
 	for i := range c.List {
 		if id := c.List[i].Lease; id != 0 {
 			b.leaseIDs = append(b.leaseIDs, id)

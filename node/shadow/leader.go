@@ -78,6 +78,8 @@ type Leader struct {
 	reported []string // recent errors; see reportErrors
 	// usersSyncedAt is when a snapshot was last read for users. None is before usersPausedUntil.
 	usersSyncedAt, usersPausedUntil port.Instant
+	// outdatedUsers identifies the last users that a download has failed to replace, or is nil.
+	outdatedUsers *logentry.UsersMark
 	// copying is the snapshot being copied. It is nil while the lane reads it.
 	copying *sourceSnapshot
 	backoff fetchBackoff

@@ -171,6 +171,10 @@ func (w *watchReplicator) next() {
 		return
 	}
 	if c, ok := w.nextBatch(w.PieceBytes); ok {
+		if f.Phase != logentry.Copying && w.usersOutdated() {
+			w.done(errUsersOutdated)
+			return
+		}
 		r := &logentry.Follow{Kind: logentry.FollowChanges, Changes: c, Leases: w.newLeases(v, &c)}
 		w.fetchTTLs(w.feedEndpoint, r.Leases, func(err error) {
 			if err != nil {

@@ -1,6 +1,7 @@
 package shadow
 
 import (
+	"errors"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -22,7 +23,7 @@ func (l *Leader) pollUsers(done func(error)) {
 	if l.reportsAuthRevision() {
 		callOrFail(l.client, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
 			if usersMarkOf(r.GetEnabled(), r.GetAuthRevision()) != l.state().Users {
-				l.refreshUsers(step, done)
+				l.refreshChangedUsers(step, done)
 				return
 			}
 			l.setRootOnly(false, done)
@@ -64,9 +65,28 @@ func (l *Leader) pollUsersOfOldSource(step uint64, endpoint string, done func(er
 				done(nil)
 				return
 			}
-			l.refreshUsers(step, done)
+			l.refreshChangedUsers(step, done)
 		})
 	}
+}
+
+var errUsersOutdated = errors.New("no keys are copied while the source's changed users cannot be " +
+	"read, as a deleted user would see them. Check that the source can send a snapshot")
+
+// refreshChangedUsers is refreshUsers for users that are known to be outdated.
+func (l *Leader) refreshChangedUsers(step uint64, done func(error)) {
+	outdated := l.state().Users
+	l.refreshUsers(step, func(err error) {
+		if err != nil {
+			l.outdatedUsers = &outdated
+		}
+		done(err)
+	})
+}
+
+// usersOutdated reports whether the shadow still has users that it has failed to replace.
+func (l *Leader) usersOutdated() bool {
+	return l.outdatedUsers != nil && *l.outdatedUsers == l.state().Users
 }
 
 // refreshUsers is syncUsers, unless it is too soon, or a backlog's snapshot will bring the users.

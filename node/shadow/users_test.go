@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -61,4 +63,28 @@ func TestUsers_OnlyRootIsServedWhileChangesGoUnnoticed(t *testing.T) {
 	expect("while a version is unknown", statemachine.ErrRootOnly)
 	r.must(logentry.Follow{Kind: logentry.FollowForce})
 	expect("after a promotion", nil)
+}
+
+// The rig's source fails every snapshot.
+func TestUsers_NoKeysArriveWhileChangedOnesCannotBeRead(t *testing.T) {
+	for _, changed := range []bool{false, true} {
+		r := newRigAt(t, format.GuardedShadows, "a").following()
+		if changed {
+			r.auth, r.authRevision = true, 6
+		}
+		r.pass(time.Minute)
+		r.head++
+		r.keys++
+		kv := &mvccpb.KeyValue{Key: []byte("secret"), CreateRevision: r.head, ModRevision: r.head,
+			Version: 1}
+		feed := r.feeds[len(r.feeds)-1]
+		deliver := feed.waiting
+		feed.waiting = nil
+		deliver([]*pb.WatchResponse{{Header: &pb.ResponseHeader{ClusterId: sourceID},
+			Events: []*mvccpb.Event{{Kv: kv}}}}, nil)
+		r.pass(time.Second)
+		if copied := r.View().Revision() == r.head; copied == changed {
+			t.Errorf("the users have changed: %v; the key is copied: %v", changed, copied)
+		}
+	}
 }

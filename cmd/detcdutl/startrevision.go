@@ -10,14 +10,17 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/snapshot"
+	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
+	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // revisionHelp ends the help of the commands with revisionFlags.
@@ -137,9 +140,9 @@ func (r *revisionFlags) printFirst(out io.Writer, restored int64, gapDue bool) {
 	}
 }
 
-// storedRevision returns the highest revision of the Raft snapshots in a data directory, and in
-// those that were set aside there. A cluster with a bumped revision may be ahead of the clock, and
-// its first snapshot shows that. Unreadable data is ignored: it is being replaced.
+// storedRevision returns the highest revision of the Raft snapshots and gaps in a data directory,
+// and in those that were set aside there. A cluster that has skipped revisions may be ahead of the
+// clock, and one of those shows that. Unreadable data is ignored: it is being replaced.
 func storedRevision(dataDir string) (highest int64) {
 	dirs := []string{dataDir}
 	entries, _ := os.ReadDir(dataDir)
@@ -149,6 +152,7 @@ func storedRevision(dataDir string) (highest int64) {
 		}
 	}
 	for _, dir := range dirs {
+		highest = max(highest, lastGapEnd(dir))
 		_, snapshots := disk.PeekWithoutLog(dir)
 		all, _ := snapshot.List(snapshots)
 		for _, s := range all {
@@ -161,6 +165,23 @@ func storedRevision(dataDir string) (highest int64) {
 			highest = max(highest, revision)
 		}
 	}
+	return highest
+}
+
+// lastGapEnd returns the highest revision to which an entry in a data directory's WAL skips, or 0.
+func lastGapEnd(dataDir string) (highest int64) {
+	log, _, err := disk.Peek(dataDir, "")
+	if err != nil {
+		return 0
+	}
+	_ = wal.Dump(log, func(r wal.Record) error { // the entries before any damage still count
+		if r.Entry.GetType() == raftpb.EntryNormal {
+			if p, err := logentry.Decode(r.Entry.GetData(), format.Newest); err == nil {
+				highest = max(highest, p.Gap.Next)
+			}
+		}
+		return nil
+	})
 	return highest
 }
 

@@ -169,3 +169,31 @@ func TestGap_PointInTimeRecoveryCrossesIt(t *testing.T) {
 	says(t, "restore --from", urlOf(bucket), "--data-dir", made)
 	hasK(t, made, forced, "forced")
 }
+
+// The forced start skips to revisions ahead of the clock, and takes no snapshot.
+func TestGap_ExceedsOneThatIsOnlyInTheWAL(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	write := func(dir string, force bool) (revision int64) {
+		config := configFor(dir)
+		config.ForceNewCluster = force
+		during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
+			put, err := c.Put(ctx, "k", "v")
+			if err == nil {
+				revision = put.Header.Revision
+			}
+			return err
+		})
+		return revision
+	}
+	dir, restored := t.TempDir(), vacant(t)
+	write(dir, false)
+	says(t, fmt.Sprint("recover --start-revision=", int64(luaRevisionLimit-1e11), " --data-dir"), dir)
+	point := write(dir, false)
+	write(dir, true)
+	write(dir, false)
+	seen := write(dir, true)
+	says(t, "restore --from", dir, "--data-dir", restored, fmt.Sprint("--to-revision=", point))
+	if first := write(restored, false); first <= seen {
+		t.Errorf("the new cluster writes revision %d, and clients have seen %d", first, seen)
+	}
+}

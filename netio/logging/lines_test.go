@@ -94,8 +94,11 @@ var composed = map[string]string{
 	"server.go: warning": "the path of the data directory", "server.go: msg": "fixed texts", "server.go: ready": "a fixed text",
 	`server.go: "serving on " + strings.Join(urls, ", ") + ": " + ready`: "addresses of this member",
 	"rejections.go: r.message": "a fixed text, and the port's kind", "events.go: event.text": "fixed texts",
-	"raftlogger.go: line":        "raft's words: ids of members, terms and indexes",
-	"receiver.go: reason":        "fixed texts",
+	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
+	"receiver.go: reason": "fixed texts",
+
+	"force.go: offline.HoldEndedWarning": "a fixed text",
+
 	"bootstrap.go: msg":          "fixed texts, and as quorumwarning.go",
 	"takeover.go: FrozenWarning": "a fixed text",
 

@@ -12,7 +12,8 @@
 //   - A crash is a member that takes no steps for a while. All modelled state is durable.
 //   - A restore is a bootstrap by a majority. A wiped initial member is restored again.
 //
-// Old copies of a data directory have a model of their own, for one election (census_test.go).
-// The data of a backup, and forced starts, are not modelled. Neither are terms, uncommitted
-// entries, handshakes and dismissals, or any code of membership and boot.
+// Old copies of a data directory have a model of their own, for one election (census_test.go). So
+// has the first revision of a restored cluster (revisions_test.go). The data of a backup, and
+// forced starts, are not modelled. Neither are terms, uncommitted entries, handshakes and
+// dismissals, or any code of membership and boot.
 package model

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -33,7 +32,7 @@ func eachLastBatch(t *testing.T, test func(t *testing.T, b lastBatch)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The batch starts or ends this many bytes after the start of a sector.
-			for _, at := range []int64{8, 504, 0, 16, 24, 496}[:suite.Size(2, 6)] {
+			for _, at := range []int64{8, 504, 0, 16, 24, 496} {
 				test(t, writeLastBatch(t, batch, at))
 				test(t, writeLastBatch(t, batch, at-batchBytes([]Batch{batch}, true)))
 			}

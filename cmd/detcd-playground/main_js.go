@@ -3,11 +3,9 @@ package main
 import (
 	"encoding/json"
 	"errors"
-	"strings"
 	"syscall/js"
 
 	"github.com/detcd/detcd/cmd/detcd-playground/play"
-	"github.com/detcd/detcd/sim"
 	"github.com/detcd/detcd/sim/playground/recording"
 )
 
@@ -56,7 +54,7 @@ func (w *worker) handle(text []byte) ([]byte, error) {
 	if w.run == nil {
 		return nil, errors.New("no run is open")
 	}
-	more, err := sim.ReadPlan(strings.NewReader(req.Add))
+	more, err := play.ReadPlan(req.Add)
 	if err == nil {
 		err = w.run.Add(more)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/sim"
+	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/plan"
 )
 
@@ -22,6 +22,33 @@ type Address struct {
 	Scene  *Scene
 	Plan   *plan.Plan
 	Moment time.Duration
+}
+
+var errUnsupportedPlan = errors.New(
+	"a playground plan can set only Seed and Members: run others with detcd-sim -plan")
+
+// ReadPlan parses a plan that the playground can run. sim.ReadPlan would link every scenario into
+// the page, only to know their names.
+func ReadPlan(text string) (*plan.Plan, error) {
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(strings.TrimSpace(line), "with ") {
+			return nil, errUnsupportedPlan
+		}
+	}
+	var known plan.Names
+	for _, f := range fault.Rates() {
+		known.Faults = append(known.Faults, f.Name)
+	}
+	p, err := plan.Read(strings.NewReader(text), known)
+	if err != nil {
+		return nil, err
+	}
+	for _, line := range p.Set {
+		if !strings.HasPrefix(line, "Seed ") && !strings.HasPrefix(line, "Members ") {
+			return nil, errUnsupportedPlan
+		}
+	}
+	return p, nil
 }
 
 // ReadAddress parses a whole URL, or only its fragment.
@@ -42,16 +69,9 @@ func ReadAddress(text string) (a Address, err error) {
 	if err != nil || a.Moment < 0 {
 		return a, fmt.Errorf("invalid time t=%s: use seconds since the start of the run", query.Get("t"))
 	}
-	a.Plan, err = sim.ReadPlan(strings.NewReader(query.Get("plan")))
+	a.Plan, err = ReadPlan(query.Get("plan"))
 	if err != nil {
 		return a, err
-	}
-	unsupported := len(a.Plan.With) > 0
-	for _, line := range a.Plan.Set {
-		unsupported = unsupported || !strings.HasPrefix(line, "Seed ") && !strings.HasPrefix(line, "Members ")
-	}
-	if unsupported {
-		return a, errors.New("a playground plan can set only Seed and Members: run others with detcd-sim -plan")
 	}
 	return a, nil
 }

@@ -165,12 +165,19 @@ func TestAdmission_SurvivesARestartOfTheNewMember(t *testing.T) {
 }
 
 // Each message is lost with probability one half, and members restart, so that proposals compete.
+// That takes restored members, as empty ones all propose the same founders.
 func TestBootstrap_CompetingProposalsEndInOneHistory(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	mark.Named("an uninitialized member votes for a higher bootstrap proposal").Expect(t)
-	for seed := range uint64(40) {
+	for seed := range uint64(60) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		c := newCluster(t, 3+int(seed%3), nil)
+		c := newSeats(t, 3+int(seed%3), nil)
+		for _, s := range c.members {
+			if seed < 40 {
+				s.restore("backup")
+			}
+			s.open()
+		}
 		for range 12 {
 			var blocked [6][6]bool
 			for from := range blocked {

@@ -47,7 +47,7 @@ func TestBucket_HasNoClearTextUnlessAsked(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	ownFiles(t)
-	identity, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateHybridIdentity()
 	noError(t, err)
 	dir := t.TempDir()
 	b := bucketUser{url: "file://" + dir}

@@ -14,7 +14,7 @@ var sceneFiles embed.FS
 // Opening is the scene that the page begins with.
 const Opening = "opening"
 
-// With defaultSeed, m0 leads first, and the next election takes one round.
+// With defaultSeed, m0 leads first.
 const defaultSeed = "Seed 3"
 
 // Scene is a shell script, scenes/NUMBER-NAME.sh, that controls a run and captions it (narrator.go

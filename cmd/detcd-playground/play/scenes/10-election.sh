@@ -1,4 +1,5 @@
 # title: Leader election
+# set: Seed 1
 given [ $(leader) = $L ]
 given saw "message heartbeat $L"
 say "$L is the leader. It sends a heartbeat every 100 ms, shown as a small dot."

@@ -3,7 +3,7 @@
 # report: https://blog.cloudflare.com/a-byzantine-failure-in-the-real-world/
 # protection: candidates need a pre-vote, and members with a live leader ignore vote requests
 # without: 651
-# set: Seed 23
+# set: Seed 22
 F=$(follower)
 M=$(follower 2)
 term=$(of $L Term)

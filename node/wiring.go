@@ -226,7 +226,7 @@ func (m *Member) wireMembership(env *core.Env) {
 	m.promotions = membership.NewPromotions(env, ports, m.changes)
 	m.signingKey = membership.NewSigningKey(env, m.proposals)
 	m.startup = membership.NewStartup(env, ports, m.proposals, m.changes, m.signingKey,
-		m.storage.Transfers().Installing)
+		m.storage.Transfers().Installing, func() bool { return m.formats.MaybeUpgrade(env.Now()) })
 	m.noQuorum = membership.NewQuorumWarning(env, ports, func() bool { return m.bootstrap == nil })
 }
 

@@ -28,6 +28,7 @@ type Startup struct {
 	requestChange func(Change, func(core.Applied, error))
 	signingKey    *SigningKey
 	installing    func() bool // a snapshot is being received
+	upgrading     func() bool // this leader is about to raise the format version
 
 	inflight bool // a request is in flight
 
@@ -45,11 +46,11 @@ type Startup struct {
 // NewStartup returns the task that makes a member ready for clients.
 func NewStartup(
 	env *core.Env, ports *Ports, p core.Proposer, ch *Changes, key *SigningKey,
-	installing func() bool,
+	installing, upgrading func() bool,
 ) *Startup {
 	return &Startup{
 		env: env, ports: ports, propose: p.Propose, requestChange: ch.Request, signingKey: key,
-		installing: installing,
+		installing: installing, upgrading: upgrading,
 	}
 }
 
@@ -84,6 +85,7 @@ func (s *Startup) AfterApply(uint64) {
 			s.env.Log(port.Warn, "this restored cluster serves no clients while its data format "+
 				"has a token key that is no secret: run this version of detcd on all members")
 		}
+	case len(v.TokenKey()) > 0 && s.upgrading(): // that would retire its first clients' tokens
 	default:
 		s.joined = true
 		s.env.AfterTurn(s.ports.Joined)

@@ -49,7 +49,7 @@ func TestFinalCheck_FindsASplitCluster(t *testing.T) {
 	s.Writer.Pause()
 	expectViolation(t, s.checkCluster(c), nil)
 	c[2].Stop()
-	c[2].Machine.Sh("detcdutl recover --data-dir /var/lib/detcd")
+	c[2].Machine.Sh("detcdutl recover --keep-revisions --data-dir /var/lib/detcd")
 	c[2].Start()
 	for _, v := range []*Service{c[0], c[2]} { // the same revision with different data
 		_, err := v.Client().Put(t.Context(), "side", v.String())

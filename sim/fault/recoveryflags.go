@@ -15,7 +15,7 @@ var markUnusedForce = mark.New("a member of a larger cluster restarts with --for
 func newRecoveryFlags(in *Injector) actions {
 	rng := in.World.Stream("first recovery flags")
 	repair := rng.Permille(600)
-	force := rng.Permille(600)
+	force := rng.Permille(600) && !in.Setup.OldData // those members first start with data
 	in.AllowChanges()
 	configure := func(s *cluster.Replica) {
 		s.Flags.RepairFromPeers = repair

@@ -15,7 +15,7 @@ import (
 // rejected the history, Explain writes an HTML visualization to the file that create returns.
 func Explain(r Result, create func(name string) (path string, file io.WriteCloser, err error)) string {
 	rerun := Simulate(Options{Seed: r.Seed, Kind: r.Kind, Plan: r.Plan, Story: io.Discard,
-		Mixed: r.Mixed, Without: r.Without})
+		Mixed: r.Mixed, Without: r.Without, Overrides: r.Overrides})
 	var b strings.Builder
 	subject := fmt.Sprintf("seed %d", r.Seed)
 	if r.Plan != nil {
@@ -61,6 +61,9 @@ func (r *Result) command(args ...string) string {
 	}
 	if r.Kind != "" && r.Plan == nil {
 		command += " -kind=" + r.Kind
+	}
+	for _, arg := range r.Overrides.Args() {
+		command += " " + arg
 	}
 	if r.Mixed {
 		command += " -mixed"

@@ -35,8 +35,10 @@ import (
 // Options configures a run.
 type Options struct {
 	Seed uint64
-	// Kind, if not empty, selects a focused run of that kind: see setup.DrawKind.
+	// Kind, if not empty, selects a focused run of that kind: see setup.Kinds.
 	Kind string
+	// Overrides replace parts of what Seed draws. A plan has its own settings.
+	Overrides setup.Overrides
 	// Trace, if not nil, gets a line for each event (see world.Tracer).
 	Trace io.Writer
 	// Mixed starts the run with members of two builds, regardless of the seed.
@@ -60,10 +62,11 @@ type Options struct {
 type Result struct {
 	Seed        uint64
 	Fingerprint uint64
-	Members     int    // all that ever belonged to the cluster, including added and removed ones
-	Kind        string // as Options.Kind
-	Mixed       bool   // as Options.Mixed
-	Without     string // as Options.Without
+	Members     int             // all that ever belonged to the cluster, including added and removed ones
+	Kind        string          // as Options.Kind
+	Mixed       bool            // as Options.Mixed
+	Without     string          // as Options.Without
+	Overrides   setup.Overrides // as Options.Overrides
 	Simulated   time.Duration
 	Events      uint64
 	Ops         int
@@ -87,6 +90,7 @@ type Result struct {
 type run struct {
 	*scenario.Run
 	mixed    bool               // Options.Mixed
+	selected bool               // Options.Overrides names the run's only faults
 	timeline *timeline.Recorder // nil without Options.Timeline
 	played   []string           // the scenarios that have begun
 	reached  []string           // the parts that this kind of run has
@@ -97,6 +101,9 @@ func Simulate(o Options) Result {
 	defer func(prev io.Reader) { rand.Reader = prev }(rand.Reader)
 	if o.Kind == setup.KindWhole {
 		o.Kind = ""
+	}
+	if o.Plan != nil {
+		o.Overrides = setup.Overrides{}
 	}
 	config, err := o.setup()
 	restore, thresholdErr := config.ApplyThresholds()
@@ -114,6 +121,7 @@ func Simulate(o Options) Result {
 	r := &run{Run: scenario.New(config, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
 	defer r.Close()
 	r.Without = o.Without
+	r.selected = len(o.Overrides.Faults) > 0
 	r.Clients.Plan = o.Plan
 	if o.Plan != nil {
 		r.Until = o.Plan.Until
@@ -129,7 +137,8 @@ func Simulate(o Options) Result {
 	if o.Timeline {
 		r.timeline = timeline.Record(r.Clients)
 	}
-	result := Result{Seed: config.Seed, Kind: o.Kind, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
+	result := Result{Seed: config.Seed, Kind: o.Kind, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without,
+		Overrides: o.Overrides}
 	outer := current.Swap(&Running{result: result, world: r.World})
 	defer current.Store(outer)
 	mark.Begin()
@@ -158,11 +167,8 @@ func Simulate(o Options) Result {
 }
 
 func (o *Options) setup() (setup.Setup, error) {
-	if o.Plan == nil && o.Kind != "" {
-		return setup.DrawKind(o.Seed, o.Kind)
-	}
 	if o.Plan == nil {
-		return setup.Draw(o.Seed, fault.Rates()), nil
+		return o.Overrides.Draw(o.Seed, o.Kind, fault.Rates())
 	}
 	s, err := o.Plan.Setup()
 	if s.Faults[plan.TypeEvent] != 0 {

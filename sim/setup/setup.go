@@ -18,7 +18,7 @@ import (
 // Setup is the configuration that a seed draws before a run.
 type Setup struct {
 	Seed uint64
-	// Kind names a focused run (see DrawKind). It is empty for a whole run.
+	// Kind names a focused run (see Kinds). It is empty for a whole run.
 	Kind    string
 	Members int
 	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
@@ -115,10 +115,11 @@ type Setup struct {
 const MaxDrift = 30_000
 
 // Draw draws a setup. Each kind of fault is off in some seeds, as one fault can mask another.
-func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults) }
+func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults, 0) }
 
 // draw is Draw for any kind. A focused run gets none of the features that take a long time.
-func draw(seed uint64, kind string, faults []Rate) Setup {
+// members, if not 0, replaces the drawn number.
+func draw(seed uint64, kind string, faults []Rate, members int) Setup {
 	s := prng.New(seed, "setup")
 	c := Setup{Seed: seed, Kind: kind, Faults: make(Rates), LateStarts: true, OlderBuilds: true,
 		EarlyFaults: true}
@@ -126,6 +127,7 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	for range c.Members {
 		c.Drift = append(c.Drift, s.Between(-MaxDrift, MaxDrift))
 	}
+	c.resize(members)
 	c.Node = pickNode(s)
 	if rng := prng.New(seed, "catch up"); rng.Permille(300) {
 		c.Node.CatchUpBytes = rng.Between(1, 4<<10) // so small that one turn may exceed it
@@ -203,6 +205,15 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	c.pickGrowth()
 	c.pickLoad(faults)
 	return c
+}
+
+// resize replaces the drawn number of members, unless members is 0. It shifts no other draw.
+func (se *Setup) resize(members int) {
+	se.Members = cmp.Or(members, se.Members)
+	for rng := prng.New(se.Seed, "more drift"); len(se.Drift) < se.Members; {
+		se.Drift = append(se.Drift, rng.Between(-MaxDrift, MaxDrift))
+	}
+	se.Drift = se.Drift[:se.Members]
 }
 
 // pickRetention draws how much WAL is retained for lagging members. In over half of the runs the

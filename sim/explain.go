@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
 )
 
 // Explain returns the report of a failed run, which it reruns to record the story. If porcupine
@@ -24,6 +25,9 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 	fmt.Fprintf(&b, "%s violated the invariant: %s\n%s\n", subject, r.Failure.Invariant, r.Failure)
 	if rerun.Fingerprint != r.Fingerprint {
 		fmt.Fprintf(&b, "The run is not deterministic: a rerun has the fingerprint %016x, not %016x.\n", rerun.Fingerprint, r.Fingerprint)
+	}
+	if r.Failure.Invariant == plan.Invariant && r.Failure.Judged {
+		return b.String() // the plan's mistake is all there is to tell
 	}
 	b.WriteString(rerun.Story)
 	if r.Visualize != nil {

@@ -82,6 +82,10 @@ type Result struct {
 	// Plan is the plan that the run followed, or nil for a seed. RecordedPlan, if set, is a plan
 	// that reproduces the run.
 	Plan, RecordedPlan *plan.Plan `json:"-"`
+	// FollowedPlan is Plan without what the run has ignored: see plan.Findings.
+	FollowedPlan *plan.Plan `json:"-"`
+	// Warnings describe the lines of a passing plan that did not have their effect.
+	Warnings []string `json:",omitempty"`
 	// Visualize visualizes the history that porcupine rejected. It is nil otherwise.
 	Visualize func(io.Writer) error `json:"-"`
 }
@@ -125,6 +129,7 @@ func Simulate(o Options) Result {
 	r.Clients.Plan = o.Plan
 	if o.Plan != nil {
 		r.Until = o.Plan.Until
+		r.Clients.Audit = plan.NewAudit(o.Plan)
 	}
 	r.World.StopAt(o.StopAt)
 	if o.RecordPlan {
@@ -146,6 +151,9 @@ func Simulate(o Options) Result {
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()
 	if r.Failure == nil {
 		r.Guarded(func() { result.Visualize = r.Clients.CheckHistory() })
+	}
+	if o.Plan != nil {
+		r.auditPlan(&result)
 	}
 	r.writeOutputs(tracer, o.Story)
 	if o.RecordPlan {
@@ -170,12 +178,7 @@ func (o *Options) setup() (setup.Setup, error) {
 	if o.Plan == nil {
 		return o.Overrides.Draw(o.Seed, o.Kind, fault.Rates())
 	}
-	s, err := o.Plan.Setup()
-	if s.Faults[plan.TypeEvent] != 0 {
-		err = errors.New(
-			"this is a playground plan: pass its address to detcd-playground replay")
-	}
-	return s, err
+	return planSetup(o.Plan)
 }
 
 // writeOutputs writes the trace and the story, if requested.

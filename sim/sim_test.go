@@ -112,6 +112,9 @@ func runOne(seed uint64, trace string) error {
 	}
 	r := sim.Simulate(o)
 	if r.Failure == nil {
+		for _, warning := range r.Warnings {
+			printLine("warning: " + warning)
+		}
 		printLine(r.Timeline + r.Line())
 		return nil
 	}

@@ -114,6 +114,9 @@ func runOne(f flags, out io.Writer) error {
 		*output.out = file
 	}
 	r := sim.Simulate(o)
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(os.Stderr, "warning:", warning)
+	}
 	fmt.Fprintln(out, r.Timeline+r.Line())
 	if r.Failure == nil {
 		return nil

@@ -50,6 +50,10 @@ func TestCommandLine(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "bad.plan"), failing, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	idle := []byte("3s pause who=m1 for=5s\n4s pause who=m1\n")
+	if err := os.WriteFile(filepath.Join(dir, "idle.plan"), idle, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	const commands = `sim shrink .*sim plan .*sim diff .*sim debug .*members=.*-timeline`
 	const line = `seed=32 fingerprint=\w{16} members=\d+ simulated=\d+s events=\d+ ops=\d+ ` +
 		`crashes=\d+ partitions=\d+ result=ok\n$`
@@ -89,6 +93,7 @@ func TestCommandLine(t *testing.T) {
 		{"-plan=bad.plan -members=3", 1, "^$", "edit the plan"},
 		{"-seed=32 -timeline", 0, `^setup .*\nPASS [^\n]*\n` + line, "^$"},
 		{"-plan=bad.plan -timeline", 1, `5.0s +-- INVARIANT.*\nFAIL .*result=FAILED\S+\n$`, "^$"},
+		{"-plan=idle.plan", 0, "result=ok", "^warning: 4s pause who=m1: the fault did nothing"},
 		// sim/mutants reads these two lines.
 		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan violated the invariant: `, "^$"},
 		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,30}PASS: 2 of 2 seeds \(32 to 33\)\n$`,

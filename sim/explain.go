@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/detcd/detcd/sim/cluster"
@@ -51,13 +52,21 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 // Replay returns the command that repeats the run.
 func (r *Result) Replay() string { return r.command() }
 
+// installedAs is the program's name in packages and archives, whose users may have no clone to run
+// it from. The linker sets it.
+var installedAs string
+
 // command returns a detcd-sim command line for this run.
 func (r *Result) command(args ...string) string {
 	command := "go run "
 	if tags := buildTags(); tags != "" {
 		command += "-tags=" + tags + " "
 	}
-	command += strings.Join(append([]string{"./cmd/detcd-sim"}, args...), " ")
+	command += "./cmd/detcd-sim"
+	if installedAs != "" && !slices.Contains(args, "debug") { // a debugger needs the source
+		command = installedAs
+	}
+	command = strings.Join(append([]string{command}, args...), " ")
 	if r.Plan != nil {
 		command += " -plan=" + cmp.Or(r.Plan.Path, "FILE")
 	} else {

@@ -188,6 +188,24 @@ func TestSimulate_SeedsAreLinearizable(t *testing.T) {
 	}
 }
 
+func TestSimulate_SeedsWithUnusualSizes(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
+	var runs []sim.Options
+	for _, c := range []struct {
+		seed    uint64
+		members int
+	}{{59, 2}, {184, 4}, {88, 7}, {104, 9}} {
+		for _, kind := range []string{"", setup.KindMembership} {
+			s, err := setup.Overrides{}.Draw(c.seed, kind, nil)
+			if err != nil || s.Members != c.members {
+				t.Errorf("seed %d, kind %q: %d members, error %v", c.seed, kind, s.Members, err)
+			}
+			runs = append(runs, sim.Options{Seed: c.seed, Kind: kind})
+		}
+	}
+	simulateAll(t, runs, new(sim.Totals))
+}
+
 func TestShortLiveness(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	simulateAll(t, firstRuns(setup.KindLiveness, 150), new(sim.Totals))

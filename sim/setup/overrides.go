@@ -96,10 +96,11 @@ func (o Overrides) Draw(seed uint64, kind string, faults []Rate) (Setup, error) 
 	if err := o.Check(kind); err != nil {
 		return Setup{}, err
 	}
+	members := cmp.Or(o.Members, unusualSize(seed, kind))
 	if slices.Contains(Kinds, kind) {
-		return drawFocused(seed, kind, o.Members), nil
+		return drawFocused(seed, kind, members), nil
 	}
-	s := draw(seed, "", faults, o.Members)
+	s := draw(seed, "", faults, members)
 	needsMore := func(f SelectableFault) bool { return s.Members < f.MinMembers }
 	if slices.ContainsFunc(o.selected(), needsMore) {
 		s = draw(seed, "", faults, 3)

@@ -115,7 +115,18 @@ type Setup struct {
 const MaxDrift = 30_000
 
 // Draw draws a setup. Each kind of fault is off in some seeds, as one fault can mask another.
-func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults, 0) }
+func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults, unusualSize(seed, "")) }
+
+// unusualSize returns an even or large number of members for a few seeds, and otherwise 0. Nine
+// members cost four times as much as the usual sizes.
+func unusualSize(seed uint64, kind string) int {
+	rng := prng.New(seed, "cluster size 136")
+	size := []int{0, 2, 4, 7, 9}[rng.Weighted([]int{925, 25, 25, 15, 10})]
+	if size < minMembers(kind) {
+		return 0
+	}
+	return size
+}
 
 // draw is Draw for any kind. A focused run gets none of the features that take a long time.
 // members, if not 0, replaces the drawn number.

@@ -403,7 +403,7 @@ func (re *replay) checkTail(r *reader, stopOffset int64) error {
 		return &CorruptError{File: r.name, Offset: stopOffset, Reason: fmt.Sprintf("no intact record, and %d bytes that are not zero, more than one write can leave (%d)",
 			t.dirtyEnd-end, maxBytes)}
 	}
-	torn, err := r.isTorn(end, stopOffset, t)
+	torn, err := r.isTorn(end, stopOffset, re.batch+1, t)
 	if err != nil {
 		return err
 	}

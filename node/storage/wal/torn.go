@@ -31,8 +31,8 @@ var (
 )
 
 // isTorn reports whether an interrupted write explains the invalid record at off. Its batch starts
-// at batchStart.
-func (r *reader) isTorn(batchStart, off int64, t tail) (bool, error) {
+// at batchStart, and has the given number.
+func (r *reader) isTorn(batchStart, off int64, batch uint64, t tail) (bool, error) {
 	if t.dirtyEnd <= off+frameBytes {
 		return true, nil // no record with a payload was completed here
 	}
@@ -41,8 +41,8 @@ func (r *reader) isTorn(batchStart, off int64, t tail) (bool, error) {
 		return false, err
 	}
 	f, plausible := parseFrame(b, r.size-off)
-	if f.kind == kindDiscarded && off == batchStart {
-		return true, nil
+	if f.kind == kindDiscarded && off == batchStart && (f.batch == batch || f.batch == 0) {
+		return true, nil // garbage has that kind too often, but not with that number
 	}
 	if t.last != nil {
 		// The write reached its end, so it is torn only if it has more zero sectors than it stored.

@@ -99,12 +99,14 @@ func TestOpen_NoFlippedBitLosesTheLastBatch(t *testing.T) {
 	})
 }
 
-func TestOpen_RefusesErasedFlash(t *testing.T) {
+func TestOpen_RefusesASectorOfAnyFillPattern(t *testing.T) {
 	batch := Batch{Entries: entries(256, 2, 1, "text"), HardState: hard(1, 7, 257)}
 	b := writeLastBatch(t, batch, 0)
-	d := b.changed(func(s []byte) { copy(s[b.start:], bytes.Repeat([]byte{0xff}, sectorBytes)) })
-	if _, _, err := Open(d, testID, tornOptions); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a sector of 0xff gives the error %v", err)
+	for fill := byte(1); fill != 0; fill++ {
+		d := b.changed(func(s []byte) { copy(s[b.start:], bytes.Repeat([]byte{fill}, sectorBytes)) })
+		if _, _, err := Open(d, testID, tornOptions); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("a sector of %#x gives the error %v", fill, err)
+		}
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -152,7 +153,10 @@ func storedRevision(dataDir string) (highest int64) {
 		}
 	}
 	for _, dir := range dirs {
-		highest = max(highest, lastGapEnd(dir))
+		highest = max(highest, lastGapEnd(dir, ""))
+		if walDir := datadir.WALDirOf(disk.System, dir); walDir != "" && dir != dataDir {
+			highest = max(highest, lastGapEnd(dir, filepath.Join(walDir, filepath.Base(dir))))
+		}
 		_, snapshots := disk.PeekWithoutLog(dir)
 		all, _ := snapshot.List(snapshots)
 		for _, s := range all {
@@ -169,8 +173,9 @@ func storedRevision(dataDir string) (highest int64) {
 }
 
 // lastGapEnd returns the highest revision to which an entry in a data directory's WAL skips, or 0.
-func lastGapEnd(dataDir string) (highest int64) {
-	log, _, err := disk.Peek(dataDir, "")
+// An empty walDir means the recorded one.
+func lastGapEnd(dataDir, walDir string) (highest int64) {
+	log, _, err := disk.Peek(dataDir, walDir)
 	if err != nil {
 		return 0
 	}

@@ -197,3 +197,23 @@ func TestGap_ExceedsOneThatIsOnlyInTheWAL(t *testing.T) {
 		t.Errorf("the new cluster writes revision %d, and clients have seen %d", first, seen)
 	}
 }
+
+func TestGap_IsFoundInASetAsideWALDir(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	config := configFor(t.TempDir())
+	config.WALDir = t.TempDir()
+	var seen int64
+	for _, config.ForceNewCluster = range []bool{false, true} {
+		during(t, startedWith(t, config), func(ctx context.Context, c *clientv3.Client) error {
+			put, err := c.Put(ctx, "k", "v")
+			if err == nil {
+				seen = put.Header.Revision
+			}
+			return err
+		})
+	}
+	says(t, "set-aside --data-dir", config.DataDir, "--wal-dir", config.WALDir)
+	if known := storedRevision(config.DataDir); known < seen-1 {
+		t.Errorf("the tool knows revision %d, and clients have seen %d", known, seen)
+	}
+}

@@ -23,8 +23,8 @@ type replayer struct {
 }
 
 // newReplayer upgrades m to the lowest format version in which every request has an effect. It goes
-// no further, so that earlier builds import the same state, and because format.ReadSets expects
-// entries to carry their proposer's read set, which etcd's lack. proposer is any member.
+// no further, because format.ReadSets expects entries to carry their proposer's read set, which
+// etcd's lack. proposer is any member.
 func newReplayer(m *statemachine.Machine, proposer uint64) *replayer {
 	re := &replayer{machine: m, origin: logentry.Origin{Proposer: proposer, Incarnation: 1}}
 	re.propose(&logentry.Proposal{Raise: format.Authors})

@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
@@ -37,6 +39,19 @@ func TestUpgrade_RetiresTheSharedTokenKey(t *testing.T) {
 	old := tokenOf(t, c.members[0], "alice", "word")
 	for _, m := range c.members {
 		wantToken(t, m, old, "app/1", "ok")
+	}
+
+	// The reader of a backup has no password, only a token.
+	reader := dialRaw(t, c.members[0])
+	withToken := metadata.AppendToOutgoingContext(t.Context(), "token", old)
+	stolen := must[pb.Watch_WatchClient](t)(pb.NewWatchClient(reader).Watch(withToken))
+	create := &pb.WatchRequest_CreateRequest{
+		CreateRequest: &pb.WatchCreateRequest{Key: []byte("app/secret")}}
+	if err := stolen.Send(&pb.WatchRequest{RequestUnion: create}); err != nil {
+		t.Fatal(err)
+	}
+	if created := must[*pb.WatchResponse](t)(stolen.Recv()); created.GetCanceled() {
+		t.Fatal(created)
 	}
 
 	client := newClient(t, c.members...)
@@ -90,6 +105,10 @@ func TestUpgrade_RetiresTheSharedTokenKey(t *testing.T) {
 	}
 	for _, m := range c.members {
 		wantToken(t, m, old, "app/1", saysVoid)
+	}
+	must[*clientv3.PutResponse](t)(client.Put(t.Context(), "app/secret", ""))
+	if response, _ := stolen.Recv(); len(response.GetEvents()) > 0 {
+		t.Errorf("a watch with a retired token gets %v", response)
 	}
 
 	// The private key ends with its process, and the token does not.

@@ -46,6 +46,8 @@ type slowTokens struct {
 
 func (s *slowTokens) Issue(*statemachine.View, string) (string, error) { return "", nil }
 
+func (s *slowTokens) UsesSharedKey(*statemachine.View) bool { return false }
+
 func (s *slowTokens) Read(*statemachine.View, string) (logentry.Caller, error) {
 	s.reads.Add(1)
 	if s.of.busy.Load() {

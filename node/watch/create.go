@@ -74,10 +74,13 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 type authState struct {
 	enabled  bool
 	revision uint64
+	// sharedKey changes when the format upgrade retires the secret that has signed tokens.
+	sharedKey bool
 }
 
 func authStateOf(v *statemachine.View) (a authState) {
 	a.enabled, a.revision = v.Auth()
+	a.sharedKey = len(v.TokenKey()) > 0
 	return a
 }
 

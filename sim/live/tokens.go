@@ -28,6 +28,11 @@ func (t volatileTokens) Issue(v *statemachine.View, user string) (string, error)
 	return fmt.Sprintf("%s.%d", token, t.world.Now()), err
 }
 
+// UsesSharedKey implements call.Tokens.
+func (t volatileTokens) UsesSharedKey(v *statemachine.View) bool {
+	return t.signed.UsesSharedKey(v)
+}
+
 // Read implements call.Tokens.
 func (t volatileTokens) Read(v *statemachine.View, token string) (logentry.Caller, error) {
 	signed, suffix, _ := strings.Cut(token, ".")

@@ -132,6 +132,8 @@ type Tokens interface {
 	// Read returns a token's user, or the zero Caller if authentication is off. It fails with
 	// ErrBehind if v is older than the token, or with ErrGRPCInvalidAuthToken.
 	Read(v *statemachine.View, token string) (logentry.Caller, error)
+	// UsesSharedKey reports whether View.TokenKey signs the tokens that v accepts.
+	UsesSharedKey(v *statemachine.View) bool
 }
 
 // Secrets provides the operations that need randomness, or are too slow for the event loop. Any

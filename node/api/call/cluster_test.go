@@ -113,6 +113,8 @@ type names struct{}
 
 func (names) Issue(_ *statemachine.View, user string) (string, error) { return user, nil }
 
+func (names) UsesSharedKey(*statemachine.View) bool { return false }
+
 func (names) Read(v *statemachine.View, token string) (logentry.Caller, error) {
 	if on, revision := v.Auth(); on {
 		return logentry.Caller{User: token, AuthRevision: revision}, nil

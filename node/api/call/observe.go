@@ -1,6 +1,7 @@
 package call
 
 import (
+	"cmp"
 	"errors"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,6 +18,9 @@ import (
 
 // observer follows one election. It belongs to the event loop.
 type observer struct {
+	tokens    Tokens
+	sharedKey sharedKeyLogin
+
 	member   Replica
 	caller   Caller
 	login    statemachine.Login
@@ -78,7 +82,8 @@ func (l *LeaderChange) ReservedResponse(
 // ErrGRPCCanceled after cancel, or when the member cannot continue. cancel must be called on the
 // event loop.
 func Observe(g *Admitter, m Replica, caller Caller, r *v3electionpb.LeaderRequest, onChange func(*LeaderChange), done func(error)) (cancel func()) {
-	o := &observer{member: m, prefix: queuePrefix(r.GetName()), onChange: onChange, done: done}
+	o := &observer{member: m, prefix: queuePrefix(r.GetName()), onChange: onChange, done: done,
+		tokens: g.Tokens}
 	g.admit(caller, m, v3electionpb.Election_Observe_FullMethodName, nil, func(caller Caller, err error) {
 		o.caller = caller
 		o.login.Caller = caller.Caller
@@ -113,6 +118,7 @@ func (o *observer) begin() {
 		switch {
 		case o.finished:
 		case err == nil:
+			o.sharedKey.observe(v, o.tokens, o.caller.Token)
 			if o.finishIfDenied(v) {
 				return
 			}
@@ -205,7 +211,7 @@ var markObserverForbidden = mark.Rare("an election's observer loses its read per
 
 // finishIfDenied ends the call and returns true if v denies the client access to the election.
 func (o *observer) finishIfDenied(v *statemachine.View) bool {
-	err := o.login.Access(v).Read(o.prefix, prefixEnd(o.prefix))
+	err := cmp.Or(o.sharedKey.check(v), o.login.Access(v).Read(o.prefix, prefixEnd(o.prefix)))
 	if err != nil {
 		markObserverForbidden.HitIf(o.interest != nil)
 		o.finish(toClientLibraryError(err))

@@ -40,8 +40,8 @@ type WatchAuthorizer struct {
 	tokens Tokens
 	token  string
 	login  statemachine.Login
-	// sharedKey is set if the token was verified before format.SigningKeys retired such tokens.
-	sharedKey bool
+
+	sharedKey sharedKeyLogin
 }
 
 // NewWatchAuthorizer returns the authorizer for a caller's stream.
@@ -61,7 +61,10 @@ func (a *WatchAuthorizer) Authorize(v *statemachine.View, key, end []byte, creat
 			return err
 		}
 		a.login.Caller = user
-		a.sharedKey = len(v.TokenKey()) > 0
+		a.sharedKey.observe(v, a.tokens, a.token)
+	}
+	if err := a.sharedKey.check(v); err != nil {
+		return err
 	}
 	access := a.login.Access(v)
 	if creating {
@@ -74,6 +77,5 @@ func (a *WatchAuthorizer) Authorize(v *statemachine.View, key, end []byte, creat
 // than the age of its token.
 func (a *WatchAuthorizer) IdentityInvalid(v *statemachine.View) bool {
 	err := v.Access(a.login.Caller).Known()
-	retired := a.sharedKey && len(v.TokenKey()) == 0
-	return retired || err != nil && err != rpctypes.ErrGRPCPermissionDenied
+	return a.sharedKey.check(v) != nil || err != nil && err != rpctypes.ErrGRPCPermissionDenied
 }

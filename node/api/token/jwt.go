@@ -121,6 +121,9 @@ func (j *JWT) Issue(v *statemachine.View, user string) (string, error) {
 	}).SignedString(j.signKey)
 }
 
+// UsesSharedKey implements call.Tokens.
+func (*JWT) UsesSharedKey(*statemachine.View) bool { return false }
+
 // Read implements call.Tokens.
 func (j *JWT) Read(v *statemachine.View, text string) (logentry.Caller, error) {
 	authEnabled, authRevision := v.Auth()

@@ -100,6 +100,9 @@ func (s *Simple) verify(v *statemachine.View, content, signature []byte) bool {
 	return known && ed25519.Verify(public[:], s.message(content), signature[keyPrefixBytes:])
 }
 
+// UsesSharedKey implements call.Tokens.
+func (*Simple) UsesSharedKey(v *statemachine.View) bool { return len(v.TokenKey()) > 0 }
+
 func (s *Simple) message(content []byte) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, s.cluster), content...)
 }

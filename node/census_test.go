@@ -128,6 +128,7 @@ func TestCensus_WaitsLongerForAConnectedVoter(t *testing.T) {
 }
 
 // The leader is frozen, and its successor commits with the member that then returns on a copy.
+// The successor's response is slower than the deposed leader's messages.
 func TestCensus_AnOldCopyDoesNotFollowADeposedLeader(t *testing.T) {
 	c := newCluster(t, 3, campaignAtStart)
 	deposed, copied := c.elect(1).raised(), c.testMember(2)
@@ -139,12 +140,16 @@ func TestCensus_AnOldCopyDoesNotFollowADeposedLeader(t *testing.T) {
 	copied.kill()
 	c.run(5 * time.Second)
 	copied.disk = old
-	c.lose = func(from, to port.MemberID, _ []byte) bool { return from != 2 && to != 2 }
+	slow := true
+	c.lose = func(from, to port.MemberID, _ []byte) bool {
+		return from != 2 && to != 2 || slow && from == 3
+	}
 	copied.open()
-	c.run(3 * tick)
 	deposed.cut = false
 	deposed.host.Resume()
 	o := deposed.propose(put("second", 0))
+	c.run(5 * tick)
+	slow = false
 	if c.run(3 * time.Second); o.come() && o.err == nil {
 		t.Error("a log without the acknowledged write commits")
 	}
@@ -171,6 +176,34 @@ func TestCensus_WaitsAgainWhenAQuorumReturns(t *testing.T) {
 		holder.kill()
 		c.run(10*time.Second + phase*170*time.Millisecond)
 		lagging.cut = false
+		c.run(5 * tick)
+		holder.open()
+		if l := c.leader(); !l.holds("acknowledged") {
+			t.Errorf("phase %d: member %d is elected without the write", phase, l.id)
+		}
+	}
+}
+
+// Held messages have used up the waits. The quorum then returns at any time between two ticks.
+func TestCensus_WaitsAgainAtOnce(t *testing.T) {
+	for phase := range time.Duration(60) {
+		c := newCluster(t, 5, campaignAtStart)
+		holder := c.elect(1).raised()
+		copied, four, five := c.testMember(3), c.testMember(4), c.testMember(5)
+		c.run(time.Second)
+		four.cut, five.cut = true, true
+		old := copied.disk.Clone()
+		holder.apply(put("acknowledged", 0))
+		holder.kill()
+		c.testMember(2).kill()
+		copied.kill()
+		copied.disk = old
+		c.run(time.Second + 90*time.Millisecond)
+		four.cut = false
+		copied.open()
+		c.run(10*time.Second + phase*137*time.Millisecond)
+		five.cut = false
+		copied.turn(func() { copied.member.PeerConnected(five.id, five.formats) })
 		c.run(5 * tick)
 		holder.open()
 		if l := c.leader(); !l.holds("acknowledged") {

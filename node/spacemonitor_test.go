@@ -61,7 +61,7 @@ func TestShortage_AMemberThatIsTooSlowToJoinClearsItsAlarm(t *testing.T) {
 	f.kill()
 	f.memoryLimit = func() space.Limit { return limit }
 	f.open()
-	c.until("the alarm is raised", func() bool { return len(l.alarms()) == 1 })
+	c.until("the alarm is raised", func() bool { return len(f.alarms()) == 1 })
 	f.kill()
 	f.open()
 	joined := f.join()

@@ -13,8 +13,10 @@ const longestLogTimeouts = 5
 type Census struct {
 	// longest and committed are the most up-to-date log and committed entry among the responses.
 	longest, committed wal.LogEnd
-	// hadQuorum is Turnout.HasQuorum at the last tick.
+	// hadQuorum is Turnout.HasQuorum at the last count.
 	hadQuorum bool
+	// age counts all ticks.
+	age int
 	// silentTicks and longestTicks are how long the two bounded objections have lasted.
 	silentTicks, longestTicks int
 }
@@ -58,15 +60,21 @@ func (c *Census) Record(last, committed wal.LogEnd) {
 	}
 }
 
-// Tick advances the waits, if an election is possible. A member with an outdated list of voters
-// may never see a quorum, so a delayed election counts too. The waits start over when a quorum is
-// lost or returns, as the remaining voters tend to return together with it.
-func (c *Census) Tick(t Turnout, delaysElection bool) {
+// Count takes the turnout whenever it may have changed. The waits start over when a quorum is lost
+// or returns, as the remaining voters tend to return together with it.
+func (c *Census) Count(t Turnout) {
 	if t.HasQuorum() != c.hadQuorum {
 		c.hadQuorum = t.HasQuorum()
 		c.silentTicks = 0
 		c.longestTicks = 0
 	}
+}
+
+// Tick advances the waits, if an election is possible. A member with an outdated list of voters
+// may never see a quorum, so a delayed election counts too.
+func (c *Census) Tick(t Turnout, delaysElection bool) {
+	c.age++
+	c.Count(t)
 	if c.hadQuorum || delaysElection {
 		c.silentTicks++
 		c.longestTicks++
@@ -85,4 +93,10 @@ func (c *Census) Judge(last wal.LogEnd, t Turnout, electionTicks int) Objection 
 		return SilentVoter
 	}
 	return NoObjection
+}
+
+// DoubtsLeader reports whether the member must not acknowledge a leader's entries or reads yet.
+// With the unheard voters, it may have elected a successor, and have forgotten that.
+func (c *Census) DoubtsLeader(unheard, voters, electionTicks int) bool {
+	return c.age < electionTicks && 2*(unheard+1) > voters && unheard > 0
 }

@@ -19,18 +19,19 @@ import (
 )
 
 var (
-	markVoteHeld     = mark.New("a restarted member holds an election message for its census")
-	markVoteReleased = mark.New("a restarted member releases an election message that it has held")
-	markCensusTerm   = mark.New("a restarted member learns a term from its census")
-	markLateCensus   = mark.Rare("a census response is for an earlier process, or another era")
+	markVoteHeld      = mark.New("a restarted member holds an election message for its census")
+	markVoteReleased  = mark.New("a restarted member releases an election message that it has held")
+	markCensusTerm    = mark.New("a restarted member learns a term from its census")
+	markLeaderDoubted = mark.New("a restarted member holds a leader's message for its census")
+	markLateCensus    = mark.Rare("a census response is for an earlier process, or another era")
 )
 
 // Census is the task that keeps a restarted member from electing a shorter log than another
 // voter's. It exchanges the messages, and identity.Census decides. See node/members.md.
 //
-// It only delays election messages and this member's election timer, and passes on terms, so Raft's
-// safety does not depend on it. It holds a message instead of dropping it, as the candidate would
-// retry only after an election timeout.
+// It only delays messages and this member's election timer, and passes on terms, so Raft's safety
+// does not depend on it. It holds a message instead of dropping it, as a candidate would retry only
+// after an election timeout, and a leader after a heartbeat interval.
 type Census struct {
 	core.NopTask
 	env     *core.Env
@@ -48,6 +49,8 @@ type Census struct {
 	respondedAt map[port.MemberID]int
 	// held has the last election message of each peer, if there is an objection to it.
 	held []*raftpb.Message
+	// doubted has the last append and heartbeat of each leader that may be deposed.
+	doubted []*raftpb.Message
 	// holder is the last voter that reported a committed entry beyond this member's log.
 	holder port.MemberID
 	// lackingTicks counts the ticks in which that entry has kept a quorum from electing this member.
@@ -67,7 +70,7 @@ func NewCensus(
 // before it started.
 func (c *Census) End() {
 	c.active = false
-	c.held = nil
+	c.held, c.doubted = nil, nil
 }
 
 // Tick implements core.Task. Without a leader it asks all voters again, as their logs may have
@@ -86,6 +89,7 @@ func (c *Census) Tick(port.Instant) {
 		}
 	}
 	c.rule.Tick(c.turnout(), len(c.held) > 0)
+	c.releaseDoubted()
 	c.release()
 	if c.StopsTimer() && c.judge(c.lastEntry()) == identity.LacksCommitted {
 		c.reportLacking()
@@ -158,13 +162,27 @@ func (c *Census) ReceiveResponse(from port.MemberID, payload []byte) error {
 		c.holder = from
 	}
 	c.rule.Record(r.last, r.committed)
+	c.rule.Count(c.turnout())
+	c.releaseDoubted()
 	c.release()
 	return nil
 }
 
-// Hold takes a message that would help to elect a log to which there is an objection, and reports
-// whether it did.
+// Hold takes a message that would help to elect a log to which there is an objection, or help a
+// leader that may be deposed. It reports whether it did.
 func (c *Census) Hold(msg *raftpb.Message) bool {
+	if c.active && c.doubts(msg) {
+		markLeaderDoubted.Hit()
+		if len(c.doubted) == 0 { // the first tick may be seconds away
+			for _, id := range c.unheard(port.MemberID(msg.GetFrom())) {
+				c.Ask(id)
+			}
+		}
+		c.doubted = append(slices.DeleteFunc(c.doubted, func(m *raftpb.Message) bool {
+			return m.GetFrom() == msg.GetFrom() && m.GetType() == msg.GetType()
+		}), msg)
+		return true
+	}
 	if !c.active || !c.objectsTo(msg) {
 		return false
 	}
@@ -172,6 +190,44 @@ func (c *Census) Hold(msg *raftpb.Message) bool {
 	sameSender := func(m *raftpb.Message) bool { return m.GetFrom() == msg.GetFrom() }
 	c.held = append(slices.DeleteFunc(c.held, sameSender), msg)
 	return true
+}
+
+// doubts reports whether the response to a message could commit an entry or confirm a read for a
+// leader whose successor has yet to respond. Plain heartbeats pass, so a real leader stays.
+func (c *Census) doubts(msg *raftpb.Message) bool {
+	confirmsRead := msg.GetType() == raftpb.MsgHeartbeat && len(msg.GetContext()) > 0
+	if !confirmsRead && (msg.GetType() != raftpb.MsgApp || len(msg.GetEntries()) == 0) {
+		return false
+	}
+	return c.rule.DoubtsLeader(len(c.unheard(port.MemberID(msg.GetFrom()))),
+		len(c.env.ConfState().GetVoters()), c.env.Config().ElectionTicks)
+}
+
+// unheard returns the voters other than a leader that can respond, and never have.
+func (c *Census) unheard(leader port.MemberID) (all []port.MemberID) {
+	for _, voter := range c.env.ConfState().GetVoters() {
+		id := port.MemberID(voter)
+		_, responded := c.respondedAt[id]
+		reads, _ := c.formats.Reads(id, format.Census)
+		if reads && !responded && id != leader && id != c.env.ID() {
+			all = append(all, id)
+		}
+	}
+	return all
+}
+
+// releaseDoubted steps Raft with the messages that doubts now lets pass. Raft rejects those of a
+// leader whose successor has responded.
+func (c *Census) releaseDoubted() {
+	all := c.doubted
+	c.doubted = nil
+	for _, msg := range all {
+		if c.doubts(msg) {
+			c.doubted = append(c.doubted, msg)
+		} else {
+			_ = c.step(port.MemberID(msg.GetFrom()), msg) // Raft refuses only responses
+		}
+	}
 }
 
 // DefersCampaign reports whether this member has no leader, and may not elect itself yet.

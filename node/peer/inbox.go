@@ -137,9 +137,6 @@ func (in *Inbox) Receive(from port.MemberID, encoded []byte) error {
 	if in.hooks.Obsolete(from, msg) || in.hooks.Hold(msg) {
 		return nil
 	}
-	if in.splitsBootstrap(msg) {
-		msg.Commit = new(uint64)
-	}
 	err = in.Step(from, msg)
 	heartbeat := msg.GetType() == raftpb.MsgHeartbeat || msg.GetType() == raftpb.MsgHeartbeatResp
 	if err != nil || !heartbeat || in.env.Err() != nil {
@@ -184,6 +181,9 @@ func (in *Inbox) detachResent(entries []*raftpb.Entry) {
 func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	if in.env.Err() != nil || in.hooks.Paused() {
 		return nil
+	}
+	if in.splitsBootstrap(msg) {
+		msg.Commit = new(uint64)
 	}
 	rejected := in.hooks.RejectEra(from, msg)
 	if rejected {

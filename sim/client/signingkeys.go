@@ -55,6 +55,7 @@ func (cl *Clients) keyMayBeUnknown(caller model.Caller) bool {
 		if s.shared {
 			return cl.Checks.Format() >= format.SigningKeys
 		}
-		return s.unpublished || s.replica.Removed || s.replica.Starts-s.start >= validStarts
+		removed := s.replica.Removed || s.replica.Gone // also by a recovery from quorum loss
+		return s.unpublished || removed || s.replica.Starts-s.start >= validStarts
 	})
 }

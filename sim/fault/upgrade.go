@@ -99,8 +99,14 @@ type downgradedFlag bool
 func downgraded(s *cluster.Replica) *downgradedFlag { return cluster.Local[downgradedFlag](s) }
 
 // trackMissedOlderBuilds marks older members that a new cluster's initial members or leader have
-// not heard from. The format is upgraded without them, as if they were rolled back.
+// not heard from. The format is upgraded without them, as if they were rolled back. A second
+// cluster history hears from none of them.
 func trackMissedOlderBuilds(in *Injector) {
+	in.On.Rival.Add(func(*cluster.Cluster) {
+		for _, s := range in.Replicas {
+			*downgraded(s) = s.Reads != 0
+		}
+	})
 	in.On.Elected.Add(func(p *cluster.Process) {
 		if in.checks.Serving() || p.Replica.Reads != 0 {
 			return

@@ -8,8 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
-
-	"github.com/detcd/detcd/sim/setup"
 )
 
 // delvePackage is run if dlv is not on the PATH.
@@ -26,13 +24,8 @@ func debugCommand(args []string) error {
 	mixed := set.Bool("mixed", false, mixedHelp)
 	var kind string
 	defineKind(set, &kind)
-	var overrides setup.Overrides
-	overrides.Define(set)
 	without := set.String("without", "", withoutHelp)
 	if err := parseFlags(set, args); err != nil {
-		return err
-	}
-	if err := checkOverrides(overrides, kind, *plan+*address); err != nil {
 		return err
 	}
 	if *stopAt == 0 {
@@ -56,7 +49,6 @@ func debugCommand(args []string) error {
 		run = append(run, "-plan="+*plan)
 	default:
 		run = append(run, fmt.Sprintf("-seed=%d", *seed))
-		run = append(run, overrides.Args()...)
 	}
 	// Disable optimizations only in detcd's packages: rebuilding the others would take minutes.
 	err = runAttached("go", "build", "-tags="+buildTags(), "-gcflags=github.com/detcd/detcd/...=-N -l",

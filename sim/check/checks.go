@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world/prng"
 	"github.com/detcd/detcd/statemachine"
@@ -38,6 +39,8 @@ type Checks struct {
 	imageRNG       *prng.Source // see crashimage.go
 	slowReadRNG    *prng.Source // see roots.go; nil disables slow readers
 	backups        backupState
+	// lossAllowed has the rivals that may lack acknowledged writes. It is never iterated.
+	lossAllowed map[*cluster.Cluster]skips.Exemption
 }
 
 // ledger records one cluster's log. Its maps are never iterated.
@@ -51,6 +54,7 @@ type ledger struct {
 	removed    replicas.RemovedProposers
 	steps      stepState
 	gaps       gapState
+	acked      ackedWrites
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []linearizability.Applied

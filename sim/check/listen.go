@@ -21,6 +21,8 @@ func New(cl *cluster.Cluster) *Checks {
 		Cluster:  cl,
 		ledger:   newLedger(cl.Setup.Node.ClusterID),
 		imageRNG: cl.World.Stream("what if"),
+
+		lossAllowed: map[*cluster.Cluster]skips.Exemption{},
 	}
 	c.addProcessChecks()
 	c.addTurnChecks()
@@ -31,6 +33,8 @@ func New(cl *cluster.Cluster) *Checks {
 	c.addFileNameChecks()
 	c.addCopyChecks()
 	c.addRemovalChecks()
+	c.addAcknowledgedChecks(cl)
+	c.On.Rival.Add(c.addAcknowledgedChecks)
 	return c
 }
 

@@ -250,6 +250,7 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 			r.Counts.FaultWrites++
 		}
 		r.Checks.Kept.Acknowledged(op, a.index)
+		r.Checks.RecordResponse(op, o.Request, a.Response)
 		if r.OnAnswer != nil {
 			r.OnAnswer(op)
 		}

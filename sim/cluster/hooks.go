@@ -13,6 +13,8 @@ type Hooks struct {
 	Stepped hook[func()]
 	// Recovered follows each liveness check that passes: the members serve, and their states match.
 	Recovered hook[func()]
+	// Rival reports a second cluster history, before it has members.
+	Rival hook[func(*Cluster)]
 
 	// ReplicaAdded reports each new replica, and Removed each removed member. Reconfigured follows
 	// each membership change, as each member applies it.

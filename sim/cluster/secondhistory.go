@@ -14,6 +14,7 @@ func (c *Cluster) NewRival() *Cluster {
 		Healed:  true,
 		origin:  c,
 	}
+	notify(c.On.Rival, c.rival)
 	return c.rival
 }
 

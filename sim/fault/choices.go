@@ -3,7 +3,6 @@ package fault
 import (
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
@@ -22,14 +21,13 @@ type choices struct {
 	initialState uint64      // of rng
 }
 
-// choose makes one choice. Another choice may have made it irrelevant: see nameIf. The caller draws
-// a value in any case, so that later unnamed draws are the same under a plan.
+// choose makes one choice. An empty name means that another choice has made this one irrelevant.
+// The caller draws a value in any case, so that later unnamed draws are the same under a plan.
 func choose[T comparable](
 	c *choices, name string, drawn, defaultValue T, parse func(string) (T, error),
 ) T {
-	name, irrelevant := strings.CutPrefix(name, irrelevantPrefix)
 	if c.plan == nil {
-		if c.record != nil && drawn != defaultValue && !irrelevant {
+		if c.record != nil && drawn != defaultValue && name != "" {
 			text := fmt.Sprint(drawn)
 			if text == "true" {
 				text = plan.Yes
@@ -38,9 +36,8 @@ func choose[T comparable](
 		}
 		return drawn
 	}
-	c.injector.clients.Audit.Asked(c.plan, name, !irrelevant)
 	text := c.plan.Value(name)
-	if text == "" || irrelevant {
+	if text == "" {
 		return defaultValue
 	}
 	planned, err := parse(text)
@@ -52,15 +49,13 @@ func choose[T comparable](
 	return planned
 }
 
-// nameIf returns name if the choice applies, and otherwise marks it as irrelevant.
+// nameIf returns name if the choice applies, and otherwise "".
 func nameIf(applies bool, name string) string {
 	if applies {
 		return name
 	}
-	return irrelevantPrefix + name
+	return ""
 }
-
-const irrelevantPrefix = "-"
 
 // unnamedRNG returns the source for unnamed draws, and records its initial state in the plan.
 func (c *choices) unnamedRNG() *prng.Source {
@@ -73,10 +68,7 @@ func (c *choices) unnamedRNG() *prng.Source {
 // boolean chooses true with a probability of permille/1000.
 func (c *choices) boolean(name string, permille int) bool {
 	return choose(c, name, c.rng.Permille(permille), false, func(text string) (bool, error) {
-		if text == plan.Yes || text == "no" {
-			return text == plan.Yes, nil
-		}
-		return strconv.ParseBool(text)
+		return text == plan.Yes || text == "true", nil
 	})
 }
 

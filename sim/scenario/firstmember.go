@@ -10,6 +10,7 @@ import (
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire/links"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -38,6 +39,7 @@ func FirstMember(r *Run) {
 	defer rival.Close()
 	wiped := rival.Occupy(first)
 	wiped.Flags.Reachable = true
+	r.Checks.AllowLoss(rival, skips.AllDisksLost)
 	checkWaitsForPeers(rival)
 	rival.AllowedExits = []cluster.AllowedExit{{
 		Exemption: "it was wiped, and has met its cluster",

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/effect"
@@ -23,8 +24,6 @@ import (
 // second history under the same cluster id, and the two sides reconnect (isolation.go,
 // lastcopy.go). Finally the operator recovers from a survivor. The run's checks and clients
 // continue, so they show whether anything was lost.
-
-const invariantAllInitial = "an empty cluster needs all its initial members"
 
 var markUpgradedSurvivor = mark.Rare("a second history meets a cluster that began before format 13")
 
@@ -127,13 +126,8 @@ func (b *splitBrain) bootstrap() {
 	for _, s := range b.rival.Replicas {
 		b.After(s.Stagger(time.Second), func() { s.Start(true) })
 	}
-	b.rival.On.Committed.Add(func(p *cluster.Process, _ core.LogEntry) {
-		if !b.standIns.used {
-			b.Failf(invariantAllInitial, "%s bootstraps, although %v may have data",
-				p.Replica.Name, b.survivors)
-		}
-	})
 	b.sleep(time.Second + 4*b.Setup.ElectionTimeout())
+	b.Checks.AllowLoss(b.rival, skips.AllDisksLost)
 	b.standIns.start(b.rival)
 	b.awaitRivalLeader()
 	b.standIns.stopped = true

@@ -13,15 +13,14 @@ import (
 // standIns are empty machines at the addresses of the initial members that a second history lacks.
 // They only take part in its bootstrap. They are scripted, as the real members keep their hosts.
 type standIns struct {
-	// used is set by start. stopped ends their responses.
-	used, stopped bool
+	// stopped ends their responses.
+	stopped bool
 	// pledge is the latest proposal that a real member has pledged.
 	pledge identity.Genesis
 }
 
 // start makes them respond to the probes of c's members.
 func (in *standIns) start(c *cluster.Cluster) {
-	in.used = true
 	c.Story.Highlight("empty machines stand in for the other initial members")
 	c.On.Sending.Add(func(m cluster.Message) bool {
 		isReceiver := func(s *cluster.Replica) bool { return s.Peer.ID == m.To }

@@ -37,6 +37,7 @@ import (
 type successor struct {
 	*Run
 	rng          *prng.Source
+	first        *Run
 	committedLog *linearizability.CommittedLog // of the first run
 	// minRevision is the revision that must survive.
 	minRevision int64
@@ -62,7 +63,7 @@ func SuccessorCluster(r *Run) {
 	}()
 	skips.SuccessorCluster.If(&r.Counts, true)
 	defer func(saved io.Reader) { rand.Reader = saved }(rand.Reader)
-	sc := &successor{rng: rng}
+	sc := &successor{rng: rng, first: r}
 	v := r.Leader().Process.Member.AcquireView()
 	sc.minRevision = v.Revision()
 	sc.authEnabled, _ = v.Auth()
@@ -217,6 +218,7 @@ func (sc *successor) handleOpening(s *cluster.Replica, _ func() error) (refused 
 	defer data.Close()
 	sc.opened = true
 	sc.Checks.Reset(data.State, nil)
+	sc.Checks.Inherit(sc.first.Checks, sc.minRevision)
 	if sc.expectsGap {
 		sc.Checks.ExpectGap(sc.committedLog.Revision(), true)
 	}

@@ -57,8 +57,9 @@ func VolumeSnapshot(r *Run) {
 	writers.stopped = true
 
 	returning = append(returning, holdDown(r, copied, rng.Permille(500)))
+	var holderDown effect.Handle
 	if rng.Permille(600) {
-		returning = append(returning, holdDown(r, holder, rng.Permille(500)))
+		holderDown = holdDown(r, holder, rng.Permille(500))
 	}
 	var late []effect.Handle
 	for _, s := range absent {
@@ -68,8 +69,10 @@ func VolumeSnapshot(r *Run) {
 	revert()
 	markOnlyHolder.HitIf(len(r.Voters())%2 == 1)
 	for _, h := range returning {
-		r.Effects.After(rng.Duration(0, r.Setup.ElectionTimeout()/4), h.Release)
+		r.Effects.After(rng.Duration(0, r.Setup.ElectionTimeout()/8), h.Release)
 	}
+	// The census waits one election timeout for it, which must include its start.
+	r.Effects.After(rng.Duration(0, r.Setup.ElectionTimeout()*5/8), holderDown.Release)
 	r.sleep(8*r.Setup.ElectionTimeout() + time.Second)
 	for _, h := range late {
 		h.Release()

@@ -7,6 +7,7 @@ import (
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/fault/effect"
@@ -76,9 +77,12 @@ func forceFrom(r *Run, survivor *cluster.Replica) {
 		return
 	}
 	end := log.End()
-	markLossyForce.HitIf(r.Checks.CommittedEnd().After(end))
 	forced := r.NewRival()
 	defer forced.Close()
+	if r.Checks.CommittedEnd().After(end) {
+		markLossyForce.Hit()
+		r.Checks.AllowLoss(forced, skips.RequestedLoss)
+	}
 	s := forced.Adopt(survivor)
 	s.Flags.ForceNewCluster = true
 	var term uint64

@@ -12,8 +12,6 @@ import (
 type preset struct {
 	// suits reports whether a drawn setup has the features that the kind needs.
 	suits func(*Setup) bool
-	// small keeps the drawn clusters at three members or fewer.
-	small bool
 	// always is injected in every run. A run also has one to three of the others.
 	always, others []string
 	// tune makes the subsystem's rare paths common.
@@ -22,8 +20,7 @@ type preset struct {
 
 var presets = map[string]preset{
 	KindDisk: {
-		suits:  func(*Setup) bool { return true },
-		small:  true,
+		suits:  func(s *Setup) bool { return s.Members <= 3 },
 		always: []string{"failing sites"},
 		others: []string{"broken transfer", "broken transfer", "crash", "blackout", "bad disk",
 			"failed sync", "crammed", "hang", "slow WAL", "rot", "unreadable", "misdirect",
@@ -111,14 +108,13 @@ var features = []func(*Setup) bool{
 // focusedRequests is how many requests the random clients of a focused run send, and its load too.
 const focusedRequests = 120
 
-func (p preset) draw(seed uint64, kind string, members int) Setup {
+func (p preset) draw(seed uint64, kind string) Setup {
 	rng := prng.New(seed, kind)
-	s := draw(rng.Uint64(), kind, nil, members)
+	s := draw(rng.Uint64(), kind, nil)
 	meets := features[rng.Intn(len(features))]
 	// Five members cost twice as much.
-	costly := func() bool { return members == 0 && s.Members > 3 && (p.small || rng.Permille(500)) }
-	for !p.suits(&s) || !meets(&s) || costly() {
-		s = draw(rng.Uint64(), kind, nil, members)
+	for !p.suits(&s) || !meets(&s) || s.Members > 3 && rng.Permille(500) {
+		s = draw(rng.Uint64(), kind, nil)
 	}
 	s.shorten(rng)
 	if kind != KindMembership {

@@ -20,6 +20,8 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	Unsurvivable:       {610, 330},
 	UnsafeOldCopy:      {70, 30},
 	UndetectableDamage: {20, 20},
+	RequestedLoss:      {100, 20},
+	AllDisksLost:       {200, 20},
 	DamagedImage:       {390, 230},
 	UnreadyVoter:       {260, 330},
 	ForcedImageRefused: {110, 230},

@@ -41,6 +41,14 @@ var (
 		"zeroes in the WAL's last second look torn; the whole WAL is lost")
 )
 
+// An acknowledged write may be lost. docs/limitations.md lists these cases under "Data loss".
+var (
+	RequestedLoss = exemption("requested loss",
+		"the operator restores, forces or accepts data that lacks the newest writes")
+	AllDisksLost = exemption("all initial disks lost",
+		"each initial member starts empty, which looks like a first start")
+)
+
 // A safety check is skipped or relaxed.
 var (
 	DamagedImage = exemption("damaged disk image",

@@ -18,6 +18,7 @@ const (
 	ShortLease     Check = "short leases"
 	EqualMembers   Check = "equal members"
 	Recovery       Check = "recovery"
+	Acknowledged   Check = "acknowledged writes"
 	Replay         Check = "log replay"
 	Porcupine      Check = "porcupine"
 	LeaseDeadline  Check = "lease deadlines"
@@ -56,6 +57,7 @@ var Floors = []Floor{
 	{AllEndpoints, 30000, 95},
 	{ShortLease, 800, 100},
 	{Recovery, 3000, 100},
+	{Acknowledged, 3000, 90},
 	{Replay, 1000, 100},
 	{Porcupine, 600000, 75},
 	{LeaseDeadline, 12000, 80},

@@ -16,7 +16,7 @@ SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
 # The supported platforms. internal/lint/systems_test.go has the same list.
 BINARY_TARGETS := linux/amd64 linux/arm64 darwin/arm64 windows/amd64
-RELEASED := ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy
+RELEASED := ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl ./cmd/detcd-proxy ./cmd/detcd-sim
 
 LINUX   := $(ARCHES:%=$(DIST)/linux-%)
 HOSTARCH := $(shell $(GO) env GOHOSTARCH)
@@ -52,7 +52,7 @@ e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, S
 	cd deploy/kubernetes/e2e && DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
 
 $(DIST)/%: FORCE # OS-ARCH, with the released binaries
-	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) $(BUILD) -trimpath -buildvcs=false -ldflags "-s $(LDFLAGS)" -o $@/ $(RELEASED)
+	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) $(BUILD) -trimpath -buildvcs=false -ldflags "-s $(LDFLAGS) -X github.com/detcd/detcd/sim.installedAs=detcd-sim" -o $@/ $(RELEASED)
 FORCE:
 
 cross: ## cross-compile the binaries for all supported platforms

@@ -6,16 +6,18 @@ import (
 	"fmt"
 	"io"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/plan"
 )
 
 // Explain returns the report of a failed run, which it reruns to record the story. If porcupine
 // rejected the history, Explain writes an HTML visualization to the file that create returns.
 func Explain(r Result, create func(name string) (path string, file io.WriteCloser, err error)) string {
 	rerun := Simulate(Options{Seed: r.Seed, Kind: r.Kind, Plan: r.Plan, Story: io.Discard,
-		Mixed: r.Mixed, Without: r.Without})
+		Mixed: r.Mixed, Without: r.Without, Overrides: r.Overrides})
 	var b strings.Builder
 	subject := fmt.Sprintf("seed %d", r.Seed)
 	if r.Plan != nil {
@@ -24,6 +26,9 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 	fmt.Fprintf(&b, "%s violated the invariant: %s\n%s\n", subject, r.Failure.Invariant, r.Failure)
 	if rerun.Fingerprint != r.Fingerprint {
 		fmt.Fprintf(&b, "The run is not deterministic: a rerun has the fingerprint %016x, not %016x.\n", rerun.Fingerprint, r.Fingerprint)
+	}
+	if r.Failure.Invariant == plan.Invariant && r.Failure.Judged {
+		return b.String() // the plan's mistake is all there is to tell
 	}
 	b.WriteString(rerun.Story)
 	if r.Visualize != nil {
@@ -47,13 +52,21 @@ func Explain(r Result, create func(name string) (path string, file io.WriteClose
 // Replay returns the command that repeats the run.
 func (r *Result) Replay() string { return r.command() }
 
+// installedAs is the program's name in packages and archives, whose users may have no clone to run
+// it from. The linker sets it.
+var installedAs string
+
 // command returns a detcd-sim command line for this run.
 func (r *Result) command(args ...string) string {
 	command := "go run "
 	if tags := buildTags(); tags != "" {
 		command += "-tags=" + tags + " "
 	}
-	command += strings.Join(append([]string{"./cmd/detcd-sim"}, args...), " ")
+	command += "./cmd/detcd-sim"
+	if installedAs != "" && !slices.Contains(args, "debug") { // a debugger needs the source
+		command = installedAs
+	}
+	command = strings.Join(append([]string{command}, args...), " ")
 	if r.Plan != nil {
 		command += " -plan=" + cmp.Or(r.Plan.Path, "FILE")
 	} else {
@@ -61,6 +74,9 @@ func (r *Result) command(args ...string) string {
 	}
 	if r.Kind != "" && r.Plan == nil {
 		command += " -kind=" + r.Kind
+	}
+	for _, arg := range r.Overrides.Args() {
+		command += " " + arg
 	}
 	if r.Mixed {
 		command += " -mixed"

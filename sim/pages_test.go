@@ -77,7 +77,7 @@ func TestPages_QuoteWhatTheSimulatorPrints(t *testing.T) {
 }
 
 func TestFlags_MistakesAreRefused(t *testing.T) {
-	for _, args := range []string{"-timeline", "-timeline 42", "-seed=42 timeline"} {
+	for _, args := range []string{"-timeline", "-timeline 42", "-seed=42 timeline", "-members=9"} {
 		out, code := goTest(t, strings.Fields(args)...)
 		if code != 2 || !strings.Contains(out, "-seed=N") {
 			t.Errorf("%s: exit code %d, %q", args, code, out)

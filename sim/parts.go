@@ -198,12 +198,18 @@ func ReadPlan(from io.Reader) (*plan.Plan, error) { return plan.Read(from, planN
 func (r *run) runParts(parts []Part) {
 	for _, p := range parts {
 		r.reached = append(r.reached, p.Name)
-		if r.Failure == nil && r.Clients.Plan.Has(p.Name) {
+		if r.Failure == nil && r.Clients.Plan.Has(p.Name) && !r.excludes(p) {
 			r.Clients.Part = p.Name
 			p.do(r)
 			r.Clients.Part = ""
 		}
 	}
+}
+
+// excludes reports whether a part would add faults to a run that must have only the selected ones.
+// The setup turns off the faults of the earlier parts.
+func (r *run) excludes(p Part) bool {
+	return r.selected && p.Later && (p.Kind == FaultPart || p.weight > 0)
 }
 
 // runOnePart plays one of the scenarios whose precondition holds. A plan plays all that it names.
@@ -226,6 +232,6 @@ func (r *run) skipped(name string) bool {
 	if r.Setup.Kind != "" {
 		return !slices.Contains(r.reached, name)
 	}
-	return !slices.Contains(r.played, name) &&
-		slices.ContainsFunc(Parts, func(p Part) bool { return p.Name == name && p.weight > 0 })
+	return !slices.Contains(r.played, name) && slices.ContainsFunc(Parts,
+		func(p Part) bool { return p.Name == name && (p.weight > 0 || r.excludes(p)) })
 }

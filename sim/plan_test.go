@@ -83,6 +83,13 @@ func TestReadPlan_NamesTheLineThatIsWrong(t *testing.T) {
 
 		"set Floods true\nset Node.MaxPendingRequests 1000": "a flood brings its own bounds",
 
+		"1s client on=m1 PutRequest":     `a client has no word "on": use who, at`,
+		"1s client back=soon PutRequest": "back: time: invalid duration",
+		"1s crash who=m1 who=m2":         "given twice",
+		"1s crash who=":                  "needs a value",
+		"-1s crash":                      "a line begins with",
+		"\ufeffwith nothing\r\n":         "a run has no part",
+
 		"# a comment\rwith nothing": "a run has no part",
 	} {
 		if _, err := ReadPlan(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
@@ -217,6 +224,82 @@ set FaultPhase 30s
 	r := Simulate(Options{Plan: p})
 	if c := r.Counts; r.Failure != nil || c.Changes != 3 || c.Added != 1 || c.Removed != 1 {
 		t.Errorf("%d changes, %d added, %d removed: %v", c.Changes, c.Added, c.Removed, r.Failure)
+	}
+}
+
+func simulateText(t *testing.T, text string) Result {
+	t.Helper()
+	p, err := ReadPlan(strings.NewReader(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Simulate(Options{Plan: p})
+}
+
+func TestPlan_RunsToItsLastEvent(t *testing.T) {
+	const events = "never hurry\n20s pause who=m1 for=9s\n40s client PutRequest key:\"a\"\n"
+	idle := simulateText(t, "set FaultPhase 41s")
+	for _, settings := range []string{"", "set FaultPhase 5s\n"} {
+		r := simulateText(t, settings+events)
+		if r.Failure != nil || r.World.Pauses != 1 || r.Ops != idle.Ops+1 || len(r.Warnings) > 0 ||
+			r.Counts.FaultMillis != 41_000 {
+			t.Errorf("%q: %s after %d ms of faults: %q",
+				settings, r.Line(), r.Counts.FaultMillis, r.Warnings)
+		}
+	}
+}
+
+func TestPlan_NoWordIsIgnored(t *testing.T) {
+	for line, want := range map[string]string{
+		"3s partition who=m0 for=5s":         `"who" has no effect with the line's other words`,
+		"3s partition side.m0 side.m7":       "there is no member m7",
+		"3s crash who=m9":                    "there is no member m9: use m0 to m2",
+		"3s crash whom=m2":                   `does not use the word "whom". Here it takes power, `,
+		"3s crash power=maybe":               "power: ",
+		`3s client at=m3 PutRequest key:"a"`: "there is no member m3",
+	} {
+		r := simulateText(t, line)
+		if f := r.Failure; f == nil || f.Invariant != plan.Invariant ||
+			!strings.Contains(f.Message, want) {
+			t.Errorf("%s: got %v, want %q", line, f, want)
+		}
+	}
+}
+
+// The shrinker saves the followed plan, which must be valid once the bug is fixed.
+func TestPlan_TheFollowedPlanGivesTheSameRun(t *testing.T) {
+	r := simulateText(t, "3s crash who=m4 whom=m2\n6s partition who=m0 side.m1 side.m5\n")
+	const want = "3s crash who=m1\n6s partition side.m1\n"
+	again := Simulate(Options{Plan: r.FollowedPlan})
+	if got := r.FollowedPlan.String(); got != want || again.Failure != nil ||
+		again.Fingerprint != r.Fingerprint {
+		t.Errorf("%s\n%s\n%s", got, r.Line(), again.Line())
+	}
+}
+
+func TestPlan_AFaultThatDidNothingIsReported(t *testing.T) {
+	for text, want := range map[string]string{
+		"3s partition for=5s":    "3s partition for=5s: the fault did nothing: it had no target",
+		"set Members 1\n3s wipe": "3s wipe: the fault did nothing: the fault phase had ended, or the",
+	} {
+		r := simulateText(t, text)
+		if r.Failure != nil || len(r.Warnings) != 1 || !strings.HasPrefix(r.Warnings[0], want) {
+			t.Errorf("%q: %s with the warnings %q", text, r.Line(), r.Warnings)
+		}
+	}
+}
+
+func TestPlan_OfTheManual(t *testing.T) {
+	page, err := os.ReadFile("../docs/testing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text, _ := strings.Cut(string(page), "```plan\n")
+	text, _, _ = strings.Cut(text, "```")
+	r := simulateText(t, text)
+	if r.Failure != nil || len(r.Warnings) > 0 || r.Members != 5 || r.Counts.Partitions != 2 ||
+		r.World.PowerLosses != 1 || r.Counts.Unknown+r.Counts.Refused == 0 {
+		t.Errorf("%s: %v, warnings %q", r.Line(), r.Failure, r.Warnings)
 	}
 }
 

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/report/counts"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -21,7 +23,34 @@ func (r *Result) Line() string {
 		result += " kind=" + r.Kind
 	}
 	return fmt.Sprintf("seed=%d fingerprint=%016x members=%d simulated=%ds events=%d ops=%d crashes=%d partitions=%d result=%s",
-		r.Seed, r.Fingerprint, r.Members, int64(r.Simulated.Seconds()), r.Events, r.Ops, r.World.Crashes, r.Counts.Partitions, result)
+		r.Seed, r.Fingerprint, r.Members, int64(r.Simulated.Seconds()), r.Events, r.Ops, r.World.Crashes, r.Counts.Partitions, result+r.overridden())
+}
+
+// overridden shows what has come of the overrides: the measured length of the fault phase, and how
+// often each selected fault was injected.
+func (r *Result) overridden() (text string) {
+	o := r.Overrides
+	if o.Clients > 0 {
+		text += fmt.Sprint(" clients=", o.Clients)
+	}
+	if o.Duration > 0 {
+		text += fmt.Sprint(" duration=", time.Duration(r.Counts.FaultMillis)*time.Millisecond)
+	}
+	var faults []string
+	for _, name := range o.Faults {
+		switch name {
+		case setup.NoFaults:
+		case setup.MembershipFault:
+			name += fmt.Sprint(":", r.Counts.Changes)
+		default:
+			name += fmt.Sprint(":", r.Counts.Injected[strings.ReplaceAll(name, "-", " ")])
+		}
+		faults = append(faults, name)
+	}
+	if len(faults) > 0 {
+		text += " faults=" + strings.Join(faults, ",")
+	}
+	return text
 }
 
 // NeverInjected returns the kinds of faults that were never injected. The fixed seeds inject all.

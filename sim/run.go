@@ -35,8 +35,10 @@ import (
 // Options configures a run.
 type Options struct {
 	Seed uint64
-	// Kind, if not empty, selects a focused run of that kind: see setup.DrawKind.
+	// Kind, if not empty, selects a focused run of that kind: see setup.Kinds.
 	Kind string
+	// Overrides replace parts of what Seed draws. A plan has its own settings.
+	Overrides setup.Overrides
 	// Trace, if not nil, gets a line for each event (see world.Tracer).
 	Trace io.Writer
 	// Mixed starts the run with members of two builds, regardless of the seed.
@@ -60,10 +62,11 @@ type Options struct {
 type Result struct {
 	Seed        uint64
 	Fingerprint uint64
-	Members     int    // all that ever belonged to the cluster, including added and removed ones
-	Kind        string // as Options.Kind
-	Mixed       bool   // as Options.Mixed
-	Without     string // as Options.Without
+	Members     int             // all that ever belonged to the cluster, including added and removed ones
+	Kind        string          // as Options.Kind
+	Mixed       bool            // as Options.Mixed
+	Without     string          // as Options.Without
+	Overrides   setup.Overrides // as Options.Overrides
 	Simulated   time.Duration
 	Events      uint64
 	Ops         int
@@ -79,6 +82,10 @@ type Result struct {
 	// Plan is the plan that the run followed, or nil for a seed. RecordedPlan, if set, is a plan
 	// that reproduces the run.
 	Plan, RecordedPlan *plan.Plan `json:"-"`
+	// FollowedPlan is Plan without what the run has ignored: see plan.Findings.
+	FollowedPlan *plan.Plan `json:"-"`
+	// Warnings describe the lines of a passing plan that did not have their effect.
+	Warnings []string `json:",omitempty"`
 	// Visualize visualizes the history that porcupine rejected. It is nil otherwise.
 	Visualize func(io.Writer) error `json:"-"`
 }
@@ -87,6 +94,7 @@ type Result struct {
 type run struct {
 	*scenario.Run
 	mixed    bool               // Options.Mixed
+	selected bool               // Options.Overrides names the run's only faults
 	timeline *timeline.Recorder // nil without Options.Timeline
 	played   []string           // the scenarios that have begun
 	reached  []string           // the parts that this kind of run has
@@ -97,6 +105,9 @@ func Simulate(o Options) Result {
 	defer func(prev io.Reader) { rand.Reader = prev }(rand.Reader)
 	if o.Kind == setup.KindWhole {
 		o.Kind = ""
+	}
+	if o.Plan != nil {
+		o.Overrides = setup.Overrides{}
 	}
 	config, err := o.setup()
 	restore, thresholdErr := config.ApplyThresholds()
@@ -114,9 +125,11 @@ func Simulate(o Options) Result {
 	r := &run{Run: scenario.New(config, tracer, o.Story != nil || o.Trace != nil), mixed: o.Mixed}
 	defer r.Close()
 	r.Without = o.Without
+	r.selected = len(o.Overrides.Faults) > 0
 	r.Clients.Plan = o.Plan
 	if o.Plan != nil {
 		r.Until = o.Plan.Until
+		r.Clients.Audit = plan.NewAudit(o.Plan)
 	}
 	r.World.StopAt(o.StopAt)
 	if o.RecordPlan {
@@ -129,7 +142,8 @@ func Simulate(o Options) Result {
 	if o.Timeline {
 		r.timeline = timeline.Record(r.Clients)
 	}
-	result := Result{Seed: config.Seed, Kind: o.Kind, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without}
+	result := Result{Seed: config.Seed, Kind: o.Kind, Plan: o.Plan, Mixed: o.Mixed, Without: o.Without,
+		Overrides: o.Overrides}
 	outer := current.Swap(&Running{result: result, world: r.World})
 	defer current.Store(outer)
 	mark.Begin()
@@ -137,6 +151,9 @@ func Simulate(o Options) Result {
 	result.Marks, result.Fingerprint = mark.End(), r.World.Fingerprint()
 	if r.Failure == nil {
 		r.Guarded(func() { result.Visualize = r.Clients.CheckHistory() })
+	}
+	if o.Plan != nil {
+		r.auditPlan(&result)
 	}
 	r.writeOutputs(tracer, o.Story)
 	if o.RecordPlan {
@@ -158,18 +175,10 @@ func Simulate(o Options) Result {
 }
 
 func (o *Options) setup() (setup.Setup, error) {
-	if o.Plan == nil && o.Kind != "" {
-		return setup.DrawKind(o.Seed, o.Kind)
-	}
 	if o.Plan == nil {
-		return setup.Draw(o.Seed, fault.Rates()), nil
+		return o.Overrides.Draw(o.Seed, o.Kind, fault.Rates())
 	}
-	s, err := o.Plan.Setup()
-	if s.Faults[plan.TypeEvent] != 0 {
-		err = errors.New(
-			"this is a playground plan: pass its address to detcd-playground replay")
-	}
-	return s, err
+	return planSetup(o.Plan)
 }
 
 // writeOutputs writes the trace and the story, if requested.

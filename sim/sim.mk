@@ -7,6 +7,8 @@ SEEDS     ?= 1000
 WASM_SEEDS ?= 3 17 32 41
 # Focused runs whose fingerprints must agree too, as SEED/KIND.
 WASM_FOCUSED ?= 2/liveness 2/disk 2/catch-up 2/membership 2/clients 2/backup
+# A run with overrides whose fingerprints must agree too, with + for each space.
+WASM_CHOSEN ?= 7+-members=9+-faults=partition,crash+-duration=10s+-clients=8
 # Empty leaves out js, which needs Node.
 WASM_JS   ?= 1
 JS_EXEC   := $(shell $(GO) env GOROOT)/lib/wasm/go_js_wasm_exec
@@ -42,14 +44,14 @@ $(BIN)/wasm: FORCE
 	GOOS=wasip1 GOARCH=wasm $(GO) run $(WASM_FLAGS) -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.wasi.wasm
 	$(if $(WASM_JS),GOOS=js GOARCH=wasm $(GO) run $(WASM_FLAGS) -exec cp ./cmd/detcd-sim $(BIN)/wasm/detcd-sim.js.wasm)
 
-sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42)
-	@$(MAKE) --no-print-directory _sim-wasm-compare WASM_SEEDS="$(SEED)" WASM_FOCUSED=
+sim-wasm: $(BIN)/wasm ## run one seed natively, in wasip1 under wazero, and in js under node (SEED=42, WITH=FLAGS)
+	@$(MAKE) --no-print-directory _sim-wasm-compare WASM_SEEDS="$(SEED)" WASM_FOCUSED= WASM_CHOSEN=
 
 sim-wasm-test: $(BIN)/wasm ## check that native, wasip1 and js runs have the same fingerprints
 	@$(MAKE) --no-print-directory _sim-wasm-compare
 
 _sim-wasm-compare:
-	@for s in $(WASM_SEEDS) $(WASM_FOCUSED); do s=$$(echo $$s | sed 's|/| -kind=|'); \
+	@for s in $(WASM_SEEDS) $(WASM_FOCUSED) $(WASM_CHOSEN); do s=$$(echo $$s $(WITH) | sed 's|/| -kind=|; s|+| |g'); \
 	  n=$$($(BIN)/wasm/detcd-sim -seed=$$s) || { echo "$$n"; exit 1; }; \
 	  $(if $(WASM_JS),$(JS_EXEC) $(BIN)/wasm/detcd-sim.js.wasm -seed=$$s >$(BIN)/wasm/js.out & js=$$!;) \
 	  w=$$($(BIN)/wasm/wasmrun $(BIN)/wasm/detcd-sim.wasi.wasm -seed=$$s) || { echo "$$w"; wait; exit 1; }; \

@@ -25,6 +25,7 @@ var (
 	kindFlag = flag.String("kind", "", "with -seed: a focused run of this kind: "+
 		strings.Join(setup.Kinds, ", "))
 	timelineFlag = flag.Bool("timeline", false, "with -seed or -plan: print an overview of the run")
+	overrides    setup.Overrides
 )
 
 // TestMain runs one seed and prints one line if -seed is given, else the tests.
@@ -33,11 +34,21 @@ func TestMain(m *testing.M) {
 		work()
 		return
 	}
+	overrides.Define(flag.CommandLine)
 	flag.Parse()
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "seed" })
 	if flag.NArg() > 0 {
 		fmt.Printf("unexpected argument %q; to run one seed, use -seed=N\n", flag.Arg(0))
+		os.Exit(2)
+	}
+	if !overrides.IsZero() && (!given || *planFlag != "") {
+		fmt.Println("-members, -faults, -duration and -clients change a seed's run: " +
+			"use them with -seed=N, and without -plan")
+		os.Exit(2)
+	}
+	if err := overrides.Check(*kindFlag); err != nil {
+		fmt.Println(err)
 		os.Exit(2)
 	}
 	if !given && *planFlag == "" {
@@ -80,7 +91,7 @@ func printLine(line string) {
 }
 
 func runOne(seed uint64, trace string) error {
-	o := sim.Options{Seed: seed, Kind: *kindFlag, Timeline: *timelineFlag}
+	o := sim.Options{Seed: seed, Kind: *kindFlag, Timeline: *timelineFlag, Overrides: overrides}
 	var err error
 	if *planFlag != "" {
 		if o.Plan, err = sim.ReadPlanFile(*planFlag); err != nil {
@@ -101,6 +112,9 @@ func runOne(seed uint64, trace string) error {
 	}
 	r := sim.Simulate(o)
 	if r.Failure == nil {
+		for _, warning := range r.Warnings {
+			printLine("warning: " + warning)
+		}
 		printLine(r.Timeline + r.Line())
 		return nil
 	}
@@ -119,8 +133,8 @@ const shrinkRuns = 300
 
 // shrunk returns a small run that fails as another one; that one itself if there is none.
 func shrunk(r sim.Result) sim.Result {
-	small, err := shrink.Bounded(sim.Options{Seed: r.Seed, Kind: r.Kind}, shrinkRuns, nil,
-		func() bool { return false })
+	o := sim.Options{Seed: r.Seed, Kind: r.Kind, Overrides: r.Overrides}
+	small, err := shrink.Bounded(o, shrinkRuns, nil, func() bool { return false })
 	if err == nil {
 		small.Path = filepath.Join(os.TempDir(), fmt.Sprintf("detcd-seed-%d.plan", r.Seed))
 		err = os.WriteFile(small.Path, []byte(small.String()), 0o644)
@@ -172,6 +186,24 @@ func TestSimulate_SeedsAreLinearizable(t *testing.T) {
 	if simulateAll(t, runs, &sum); sum.Counts.Judged == 0 {
 		t.Error("no request was checked for linearizability")
 	}
+}
+
+func TestSimulate_SeedsWithUnusualSizes(t *testing.T) {
+	suite.Long(t, suite.Deterministic)
+	var runs []sim.Options
+	for _, c := range []struct {
+		seed    uint64
+		members int
+	}{{59, 2}, {184, 4}, {88, 7}, {104, 9}} {
+		for _, kind := range []string{"", setup.KindMembership} {
+			s, err := setup.Overrides{}.Draw(c.seed, kind, nil)
+			if err != nil || s.Members != c.members {
+				t.Errorf("seed %d, kind %q: %d members, error %v", c.seed, kind, s.Members, err)
+			}
+			runs = append(runs, sim.Options{Seed: c.seed, Kind: kind})
+		}
+	}
+	simulateAll(t, runs, new(sim.Totals))
 }
 
 func TestShortLiveness(t *testing.T) {

@@ -131,6 +131,15 @@ func TestReplay_HasWhatTheRunWasMadeWith(t *testing.T) {
 	}
 }
 
+func TestReplay_OfAnInstalledProgramNeedsNoClone(t *testing.T) {
+	installedAs = "detcd-sim"
+	defer func() { installedAs = "" }()
+	r := Result{Seed: 7}
+	if r.Replay() != "detcd-sim -seed=7" || !strings.HasPrefix(r.command("debug"), "go run ") {
+		t.Errorf("the commands are %q and %q", r.Replay(), r.command("debug"))
+	}
+}
+
 func TestNamed_PutsNamesInThePlaceOfIDs(t *testing.T) {
 	r := scenario.New(setup.Setup{Members: 3, Drift: make([]int64, 3)}, nil, false)
 	id := uint64(r.Replicas[1].Peer.ID)

@@ -49,6 +49,14 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: go run -pgo=cmd/detcd-sim/soak.pgo ./cmd/detcd-sim -keep-going -for=150m -from=${{ github.run_number }}00000
+  large-cluster:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: go run ./cmd/detcd-sim -keep-going -members=25 -seeds=40 -limit=10m -from=${{ github.run_number }}00000
   coverage:
     runs-on: ubuntu-latest
     timeout-minutes: 60

@@ -62,7 +62,7 @@ func runMany(f flags, out io.Writer) error {
 
 // missedMarks returns the coverage marks that the runs of so many seeds should have reached.
 func (c *coordinator) missedMarks() sim.Marks {
-	if c.sum.Totals.Runs < sim.ManySeeds || len(c.flags.kinds()) == 1 {
+	if c.sum.Totals.Runs < sim.ManySeeds || len(c.flags.kinds()) == 1 || !c.flags.overrides.IsZero() {
 		return nil
 	}
 	missed := c.sum.Totals.Marks.Missing(true)
@@ -80,7 +80,7 @@ func (c *coordinator) missedMarks() sim.Marks {
 // does not turn them off, or a large batch would hardly ever evaluate them.
 func (c *coordinator) missedFloors() (missed []string) {
 	kinds := c.flags.kinds()
-	if c.flags.mixed {
+	if c.flags.mixed || !c.flags.overrides.IsZero() { // the floors are for drawn runs
 		return nil
 	}
 	missed = c.sum.Totals.MissedFloorsOf(kinds[len(kinds)-1])
@@ -190,6 +190,7 @@ func (c *coordinator) stopped() bool {
 func (c *coordinator) runWorker(from, n uint64) (done uint64, err error) {
 	cmd := exec.Command(c.executable, "-batch", fmt.Sprintf("-from=%d", from), fmt.Sprintf("-seeds=%d", n), "-pictures="+c.flags.outputDir, fmt.Sprintf("-mixed=%v", c.flags.mixed), "-without="+c.flags.without)
 	cmd.Args = append(cmd.Args, "-limit="+parse.FormatDuration(c.flags.limit), "-kind="+c.flags.kind)
+	cmd.Args = append(cmd.Args, c.flags.overrides.Args()...)
 	if kinds := uint64(len(c.flags.kinds())); kinds > 1 {
 		cmd.Args = append(cmd.Args, "-kind="+allKinds)
 		n *= kinds
@@ -265,7 +266,8 @@ func (c *coordinator) addReport(r report) {
 func (c *coordinator) addMissing(seed uint64, kind string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := sim.Result{Seed: seed, Kind: kind, Mixed: c.flags.mixed, Without: c.flags.without}
+	r := sim.Result{Seed: seed, Kind: kind, Mixed: c.flags.mixed, Without: c.flags.without,
+		Overrides: c.flags.overrides}
 	c.fail(r, fmt.Sprintf("seed=%d result=FAILED: its process gave no result: %v\n"+
 		"replay it with: %s", seed, err, r.Replay()))
 	c.sum.Hung++

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+
+	"github.com/detcd/detcd/sim/setup"
 )
 
 // delvePackage is run if dlv is not on the PATH.
@@ -24,8 +26,13 @@ func debugCommand(args []string) error {
 	mixed := set.Bool("mixed", false, mixedHelp)
 	var kind string
 	defineKind(set, &kind)
+	var overrides setup.Overrides
+	overrides.Define(set)
 	without := set.String("without", "", withoutHelp)
 	if err := parseFlags(set, args); err != nil {
+		return err
+	}
+	if err := checkOverrides(overrides, kind, *plan+*address); err != nil {
 		return err
 	}
 	if *stopAt == 0 {
@@ -49,6 +56,7 @@ func debugCommand(args []string) error {
 		run = append(run, "-plan="+*plan)
 	default:
 		run = append(run, fmt.Sprintf("-seed=%d", *seed))
+		run = append(run, overrides.Args()...)
 	}
 	// Disable optimizations only in detcd's packages: rebuilding the others would take minutes.
 	err = runAttached("go", "build", "-tags="+buildTags(), "-gcflags=github.com/detcd/detcd/...=-N -l",

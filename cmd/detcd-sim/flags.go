@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -21,6 +22,8 @@ Usage:
   detcd-sim -seed=42 -timeline       run one seed, and show what happened
   detcd-sim -seed=42                 print its result; minimize and explain a failure
   detcd-sim -seed=42 -kind=disk      run a short one that stresses one subsystem
+  detcd-sim -seed=7 -members=9 -faults=partition,crash -duration=5m -clients=20
+                                     override what the seed draws; also for many seeds
   detcd-sim [-from=1] [-seeds=1000]  run every kind for many seeds, on all CPUs
   detcd-sim -for=1h -keep-going      the same for an hour; group failures by invariant
   detcd-sim -plan=FILE               run a plan
@@ -36,8 +39,8 @@ To test your own program (docs/detcdtest.md):
   detcd-sim replay -seed=42 ./pkg    run a Go test of package detcdtest exactly, in WebAssembly
 
 In the result line, fingerprint is a hash of all events, and ops counts client
-requests. A cluster starts with 1, 3 or 5 members; members= also counts every
-member that was added later.
+requests. members= also counts every member that was added later, and faults= how
+often each fault of -faults was injected.
 
 The exit code is 1 if a seed fails, if 500 or more seeds miss a floor of verdicts or
 exceed a ceiling of exemptions, or if 3,000 or more miss a coverage mark. It is 2 for an
@@ -74,6 +77,7 @@ type flags struct {
 	noExplain   bool
 	outputDir   string
 	kind        string
+	overrides   setup.Overrides
 	mixed       bool
 	without     string
 	marks       bool
@@ -112,6 +116,7 @@ func (f *flags) define() *flag.FlagSet {
 	set.StringVar(&f.outputDir, "pictures", os.TempDir(),
 		"`directory` for minimized plans and diagrams of non-linearizable histories")
 	defineKind(set, &f.kind)
+	f.overrides.Define(set)
 	set.BoolVar(&f.mixed, "mixed", false, mixedHelp)
 	set.StringVar(&f.without, "without", "", withoutHelp)
 
@@ -126,11 +131,13 @@ func (f *flags) define() *flag.FlagSet {
 // The values of -kind that name no focused run.
 const wholeRun, allKinds = setup.KindWhole, "all"
 
-// kinds returns the sim.Options.Kind of each run of a seed, the cheap ones first.
+// kinds returns the sim.Options.Kind of each run of a seed, the cheap ones first. It leaves out
+// the kinds that cannot have the overrides.
 func (f *flags) kinds() []string {
 	switch {
 	case f.kind == allKinds || f.kind == "" && !f.mixed && !f.batch:
-		return append(slices.Clone(setup.Kinds), "")
+		return slices.DeleteFunc(append(slices.Clone(setup.Kinds), ""),
+			func(kind string) bool { return f.overrides.Check(kind) != nil })
 	case f.kind == wholeRun:
 		return []string{""}
 	}
@@ -141,13 +148,22 @@ func (f *flags) kinds() []string {
 func defineKind(set *flag.FlagSet, kind *string) {
 	help := "run only this `kind`: " + wholeRun + ", " + strings.Join(setup.Kinds, ", ") +
 		". One seed defaults to " + wholeRun + ", and many to " + allKinds
-	set.Func("kind", help, func(value string) (err error) {
+	set.Func("kind", help, func(value string) error {
 		*kind = value
-		if !slices.Contains([]string{"", wholeRun, allKinds}, value) {
-			_, err = setup.DrawKind(1, value)
-		}
-		return err
+		return checkOverrides(setup.Overrides{}, value, "")
 	})
+}
+
+// checkOverrides refuses overrides that contradict each other, -kind or -plan.
+func checkOverrides(o setup.Overrides, kind, plan string) error {
+	if plan != "" && !o.IsZero() {
+		return errors.New("-members, -faults, -duration and -clients change a seed's run: " +
+			"remove them, and edit the plan instead")
+	}
+	if kind == allKinds {
+		kind = wholeRun
+	}
+	return o.Check(kind)
 }
 
 // parseFlags refuses positional arguments. Package flag ignores them and every flag after them, so

@@ -59,6 +59,9 @@ func run(args []string, out io.Writer) error {
 	if err := parseFlags(set, args); err != nil {
 		return err
 	}
+	if err := checkOverrides(f.overrides, f.kind, f.plan); err != nil {
+		return err
+	}
 	if f.stopAt == 0 { // a debugger may pause indefinitely
 		go watchForLoops(f.limit)
 	}
@@ -88,7 +91,7 @@ func run(args []string, out io.Writer) error {
 // runOne runs one seed or plan in this process.
 func runOne(f flags, out io.Writer) error {
 	o := sim.Options{Seed: f.seed, Kind: f.kind, Mixed: f.mixed, Without: f.without,
-		StopAt: f.stopAt, Timeline: f.timeline}
+		StopAt: f.stopAt, Timeline: f.timeline, Overrides: f.overrides}
 	if f.plan != "" {
 		var err error
 		o.Plan, err = sim.ReadPlanFile(f.plan)
@@ -111,6 +114,9 @@ func runOne(f flags, out io.Writer) error {
 		*output.out = file
 	}
 	r := sim.Simulate(o)
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(os.Stderr, "warning:", warning)
+	}
 	fmt.Fprintln(out, r.Timeline+r.Line())
 	if r.Failure == nil {
 		return nil
@@ -176,7 +182,8 @@ func runBatch(f flags, out io.Writer) error {
 	for seed := f.from; seed < f.from+f.seeds; seed++ {
 		for _, kind := range f.kinds() {
 			before := cpuTime()
-			r := sim.Simulate(sim.Options{Seed: seed, Kind: kind, Mixed: f.mixed, Without: f.without})
+			r := sim.Simulate(sim.Options{Seed: seed, Kind: kind, Mixed: f.mixed, Without: f.without,
+				Overrides: f.overrides})
 			rep := report{Result: r, Line: r.Line(), CPU: cpuTime() - before}
 			if r.Failure != nil && !f.noExplain {
 				rep.Story = sim.Explain(r, fileCreator(f.outputDir))

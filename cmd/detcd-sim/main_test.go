@@ -50,6 +50,10 @@ func TestCommandLine(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "bad.plan"), failing, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	idle := []byte("3s pause who=m1 for=5s\n4s pause who=m1\n")
+	if err := os.WriteFile(filepath.Join(dir, "idle.plan"), idle, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	const commands = `sim shrink .*sim plan .*sim diff .*sim debug .*members=.*-timeline`
 	const line = `seed=32 fingerprint=\w{16} members=\d+ simulated=\d+s events=\d+ ops=\d+ ` +
 		`crashes=\d+ partitions=\d+ result=ok\n$`
@@ -71,8 +75,25 @@ func TestCommandLine(t *testing.T) {
 		{"-seed=32", 0, "^" + line, "^$"},
 		{"-seed=32 -kind=disk", 0, `^seed=32 .* result=ok kind=disk\n$`, "^$"},
 		{"-kind=dusk", 2, "^$", "use one of liveness, disk"},
+		{"-seed=32 -members=2 -faults=pause,crash -duration=10s -clients=7", 0,
+			` members=2 .* result=ok clients=7 duration=10s faults=crash:[1-9]\d*,pause:[1-9]`, "^$"},
+		{"plan -seed=32 -members=4 -faults=pause -duration=10s -clients=7", 0,
+			`\nset Members 4\n.*\nset Clients 7\n.*\nset FaultPhase 10s\n.*s pause `, "^$"},
+		{"shrink -seed=32 -members=4 -faults=none -duration=5s", 1, "^$", "not fail: .* members=4 "},
+		{"-seeds=2 -faults=none -duration=5s", 0, `^processes +0 crashes.*time +10s,.*PASS: 2 `, "2/2"},
+		{"-seeds=1 -members=2", 0, `focused runs 1 backup, 1 clients, 1 disk, 1 membership\n`, "1/1"},
+		{"-seeds=1 -members=9 -limit=1ms", 1, `-seed=1 -kind=liveness -members=9\n`, "FAILED"},
+		{"-members=0", 2, "^$", "from 1 to 50"},
+		{"-duration=300", 2, "^$", "such as 90s"},
+		{"-faults=crash,split", 2, "^$", `"split"; use none, or any of partition, `},
+		{"-faults=none,crash", 2, "^$", "none excludes"},
+		{"-members=1 -faults=partition", 1, "^$", "needs -members=2"},
+		{"debug -at=1 -members=2 -kind=liveness", 1, "^$", "needs -members=3"},
+		{"-kind=disk -clients=3", 1, "^$", "remove -kind"},
+		{"-plan=bad.plan -members=3", 1, "^$", "edit the plan"},
 		{"-seed=32 -timeline", 0, `^setup .*\nPASS [^\n]*\n` + line, "^$"},
 		{"-plan=bad.plan -timeline", 1, `5.0s +-- INVARIANT.*\nFAIL .*result=FAILED\S+\n$`, "^$"},
+		{"-plan=idle.plan", 0, "result=ok", "^warning: 4s pause who=m1: the fault did nothing"},
 		// sim/mutants reads these two lines.
 		{"-plan=bad.plan", 1, `^seed=[^\n]*\nthe plan violated the invariant: `, "^$"},
 		{"-from=32 -seeds=2", 0, `^([^\n]*\n){5,30}PASS: 2 of 2 seeds \(32 to 33\)\n$`,

@@ -46,9 +46,13 @@ func shrinkCommand(args []string, out io.Writer) error {
 	set.Var(parse.DurationFlag(&bound.time, noTimeLimit), "within",
 		"minimize for this `time` instead of -runs; the plan then depends on the machine")
 	defineKind(set, &o.Kind)
+	o.Overrides.Define(set)
 	set.BoolVar(&o.Mixed, "mixed", false, mixedHelp)
 	set.StringVar(&o.Without, "without", "", withoutHelp)
 	if err := parseFlags(set, args); err != nil {
+		return err
+	}
+	if err := checkOverrides(o.Overrides, o.Kind, *path); err != nil {
 		return err
 	}
 	given := map[string]bool{}
@@ -119,8 +123,12 @@ func writePlan(args []string, out io.Writer) error {
 	o := sim.Options{RecordPlan: true}
 	set.Uint64Var(&o.Seed, "seed", 1, "write the plan of this `seed`")
 	defineKind(set, &o.Kind)
+	o.Overrides.Define(set)
 	output := set.String("o", "", "output `file` (default: print it)")
 	if err := parseFlags(set, args); err != nil {
+		return err
+	}
+	if err := o.Overrides.Check(o.Kind); err != nil {
 		return err
 	}
 	go watchForLoops(defaultRunTimeout)

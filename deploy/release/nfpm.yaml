@@ -11,7 +11,7 @@ maintainer: The detcd authors <https://github.com/detcd/detcd>
 description: |
   Replicated key-value store with the etcd v3 API.
   Includes the detcd server with a systemd unit, the detcdctl client,
-  the detcdutl offline tool, and the manual.
+  the detcdutl offline tool, the detcd-sim simulator, and the manual.
 vendor: detcd
 homepage: https://github.com/detcd/detcd
 license: Apache-2.0
@@ -28,6 +28,7 @@ contents:
   - {src: "${DIST}/linux-${ARCH}/detcdctl", dst: /usr/bin/detcdctl, expand: true, file_info: {mode: 0755}}
   - {src: "${DIST}/linux-${ARCH}/detcdutl", dst: /usr/bin/detcdutl, expand: true, file_info: {mode: 0755}}
   - {src: "${DIST}/linux-${ARCH}/detcd-proxy", dst: /usr/bin/detcd-proxy, expand: true, file_info: {mode: 0755}}
+  - {src: "${DIST}/linux-${ARCH}/detcd-sim", dst: /usr/bin/detcd-sim, expand: true, file_info: {mode: 0755}}
   - {src: ../systemd/detcd.service, dst: /usr/lib/systemd/system/detcd.service, file_info: {mode: 0644}}
   - {src: ../systemd/detcd-drill.service, dst: /usr/lib/systemd/system/detcd-drill.service, file_info: {mode: 0644}}
   - {src: ../systemd/detcd-drill.timer, dst: /usr/lib/systemd/system/detcd-drill.timer, file_info: {mode: 0644}}

@@ -94,6 +94,7 @@ if ! in_system systemctl start detcd; then # returns once the member is ready
   exit 1
 fi
 in_system detcdctl get from | grep image
+in_system detcd-sim -seed=7 -members=3 -faults=partition -duration=5s -timeline | grep result=ok
 in_system detcdctl put from package
 in_system systemctl restart detcd
 in_system detcdctl get from | grep package

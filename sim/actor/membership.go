@@ -39,7 +39,7 @@ type membershipOperator struct {
 const (
 	// MembershipOperatorID is the membership operator's client id.
 	MembershipOperatorID = 9000
-	// maxMembers limits the cluster's growth.
+	// maxMembers limits the cluster's growth. One that starts larger may gain one member.
 	maxMembers = 6
 	// movedURLPrefix starts the URLs of MemberUpdate requests. Each URL is for one member only.
 	movedURLPrefix = "http://moved"
@@ -117,7 +117,7 @@ func (mo *membershipOperator) act() {
 		member.ID = uint64(mo.Run.Replicas[mo.Rand.Intn(len(mo.Run.Replicas))].Peer.ID)
 	}
 	grow := 4
-	if len(members) >= maxMembers {
+	if len(members) >= max(maxMembers, mo.Run.Setup.Members+1) {
 		grow = 0
 	}
 	shrink := 4

@@ -64,6 +64,8 @@ type Clients struct {
 	Plan  *plan.Plan
 	Notes *plan.Notes
 	Part  string
+	// Audit, if not nil, records how the run follows Plan.
+	Audit *plan.Audit
 	planState
 
 	// OnPut, unless nil, is called for each put that a client draws from Setup.Mix, except retries.

@@ -224,6 +224,7 @@ func (p *planCalls) releaseCallback(lease int64) func(answered bool) {
 
 // PlannedReplica returns the member that a plan event names.
 func (cl *Clients) PlannedReplica(e *plan.Event) (*cluster.Replica, error) {
+	cl.Audit.Reached(e, len(cl.Replicas))
 	name := e.Value("at")
 	if name == "" {
 		return cl.Replicas[0], nil

@@ -170,8 +170,8 @@ func (c *Cluster) StartAll() {
 	}
 }
 
-// ReplicaOf returns the replica that a plan names. An edited plan may name more members than exist,
-// so the number wraps around.
+// ReplicaOf returns the replica that a plan names. A plan that is being minimized may name more
+// members than exist, so the number wraps around. plan.Audit reports that.
 func (c *Cluster) ReplicaOf(name string) (*Replica, error) {
 	number, ok := strings.CutPrefix(name, "m")
 	if !ok {

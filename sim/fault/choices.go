@@ -3,6 +3,7 @@ package fault
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/detcd/detcd/sim/cluster"
@@ -21,13 +22,14 @@ type choices struct {
 	initialState uint64      // of rng
 }
 
-// choose makes one choice. An empty name means that another choice has made this one irrelevant.
-// The caller draws a value in any case, so that later unnamed draws are the same under a plan.
+// choose makes one choice. Another choice may have made it irrelevant: see nameIf. The caller draws
+// a value in any case, so that later unnamed draws are the same under a plan.
 func choose[T comparable](
 	c *choices, name string, drawn, defaultValue T, parse func(string) (T, error),
 ) T {
+	name, irrelevant := strings.CutPrefix(name, irrelevantPrefix)
 	if c.plan == nil {
-		if c.record != nil && drawn != defaultValue && name != "" {
+		if c.record != nil && drawn != defaultValue && !irrelevant {
 			text := fmt.Sprint(drawn)
 			if text == "true" {
 				text = plan.Yes
@@ -36,8 +38,9 @@ func choose[T comparable](
 		}
 		return drawn
 	}
+	c.injector.clients.Audit.Asked(c.plan, name, !irrelevant)
 	text := c.plan.Value(name)
-	if text == "" {
+	if text == "" || irrelevant {
 		return defaultValue
 	}
 	planned, err := parse(text)
@@ -49,13 +52,15 @@ func choose[T comparable](
 	return planned
 }
 
-// nameIf returns name if the choice applies, and otherwise "".
+// nameIf returns name if the choice applies, and otherwise marks it as irrelevant.
 func nameIf(applies bool, name string) string {
 	if applies {
 		return name
 	}
-	return ""
+	return irrelevantPrefix + name
 }
+
+const irrelevantPrefix = "-"
 
 // unnamedRNG returns the source for unnamed draws, and records its initial state in the plan.
 func (c *choices) unnamedRNG() *prng.Source {
@@ -68,7 +73,10 @@ func (c *choices) unnamedRNG() *prng.Source {
 // boolean chooses true with a probability of permille/1000.
 func (c *choices) boolean(name string, permille int) bool {
 	return choose(c, name, c.rng.Permille(permille), false, func(text string) (bool, error) {
-		return text == plan.Yes || text == "true", nil
+		if text == plan.Yes || text == "no" {
+			return text == plan.Yes, nil
+		}
+		return strconv.ParseBool(text)
 	})
 }
 

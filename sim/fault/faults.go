@@ -97,8 +97,8 @@ func (in *Injector) Begin() {
 			in.schedulePlanned(active)
 		}
 		if active.alwaysInPlan && in.clients.Notes != nil {
-			// A plan has only the kinds that it names. This time is never reached.
-			in.clients.Notes.Note(&plan.Event{At: time.Hour, What: active.name})
+			// A plan has only the kinds that it names.
+			in.clients.Notes.Note(&plan.Event{At: plan.Never, What: active.name})
 		}
 		if active.begin != nil {
 			active.begin(active)
@@ -156,6 +156,7 @@ func (in *Injector) injectOnce(k *activeKind, planned *plan.Event) {
 		return
 	}
 	in.Counts.Injected.Add(k.name, 1)
+	in.clients.Audit.Injected(planned)
 	in.clients.Notes.Note(inj.record)
 }
 
@@ -200,7 +201,7 @@ func pickRunningMember(in *Injector, rng *prng.Source) *cluster.Replica {
 func (in *Injector) schedulePlanned(k *activeKind) {
 	for i := range in.clients.Plan.Events {
 		e := &in.clients.Plan.Events[i]
-		if e.What != k.name {
+		if e.What != k.name || e.At == plan.Never {
 			continue
 		}
 		in.Effects.After(e.At-in.World.Now(), func() {
@@ -211,6 +212,7 @@ func (in *Injector) schedulePlanned(k *activeKind) {
 			} else if in.Setup.Salt != 0 {
 				*k.kindRNG = *prng.New(in.Setup.Seed, k.name+e.At.String())
 			}
+			in.clients.Audit.Reached(e, len(in.Replicas))
 			in.injectOnce(k, e)
 			// Without a plan, the time of the next injection is drawn here, before this injection's
 			// delayed draws.

@@ -44,6 +44,11 @@ const Invariant = "a plan can be followed"
 //
 //	5s type you detcdctl put greeting hello
 //
+// The time `never` enables a kind of fault without injecting it, as some kinds change a run anyway.
+//
+// The fault phase lasts beyond the last event, whatever FaultPhase says. Only a plan that sets it,
+// and has a later part, may have requests after it. Audit finds the lines that had no effect.
+//
 // A revision is given as its distance from the newest: `behind=3`. Defaults are minimal: a small
 // cluster with production's limits, no other clients, no faults, and the lowest value of each
 // choice.
@@ -77,6 +82,9 @@ type Event struct {
 	Terminal, Typed string
 }
 
+// Never is the time of an event that no run reaches.
+const Never, neverText = 1000 * time.Hour, "never"
+
 // Choice is a named decision. The text omits the value Yes.
 type Choice struct{ Name, Value string }
 
@@ -107,7 +115,11 @@ func (e *Event) Choose(name, value string) {
 // String returns the event's line.
 func (e *Event) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%v %s", e.At, strings.ReplaceAll(e.What, " ", "-"))
+	at := e.At.String()
+	if e.At == Never {
+		at = neverText
+	}
+	fmt.Fprintf(&b, "%s %s", at, strings.ReplaceAll(e.What, " ", "-"))
 	if e.What == TypeEvent {
 		b.WriteString(" " + e.Terminal + " " + e.Typed)
 	}
@@ -205,7 +217,8 @@ func Read(from io.Reader, known Names) (*Plan, error) {
 	lines := bufio.NewScanner(from)
 	lines.Buffer(nil, maxLineBytes)
 	for n := 1; lines.Scan(); n++ {
-		for line := range strings.SplitSeq(lines.Text(), "\r") { // a CR alone ends a line too
+		text := strings.TrimPrefix(lines.Text(), "\ufeff") // a byte order mark
+		for line := range strings.SplitSeq(text, "\r") {   // a CR alone ends a line too
 			if err := p.parseLine(strings.TrimSpace(line), known); err != nil {
 				return nil, fmt.Errorf("line %d of the plan: %w", n, err)
 			}
@@ -233,13 +246,16 @@ func (p *Plan) parseLine(line string, known Names) error {
 		return nil
 	case first == "with":
 		if !slices.Contains(known.Parts, rest) {
-			return fmt.Errorf("a run has no part %q", rest)
+			return fmt.Errorf("a run has no part %q: use one of %q", rest, known.Parts)
 		}
 		p.With = append(p.With, rest)
 		return nil
 	}
 	at, err := time.ParseDuration(first)
-	if err != nil {
+	if first == neverText {
+		at, err = Never, nil
+	}
+	if err != nil || at < 0 {
 		return fmt.Errorf("a line begins with set, with or a time, not with %q", first)
 	}
 	e := Event{At: at}
@@ -252,7 +268,8 @@ func (p *Plan) parseLine(line string, known Names) error {
 	}
 	e.What = strings.ReplaceAll(name, "-", " ")
 	if e.What != ClientEvent && !slices.Contains(known.Faults, e.What) {
-		return fmt.Errorf("there is no fault %q", name)
+		return fmt.Errorf("there is no fault %q: use %s, or one of %s", name, ClientEvent,
+			strings.ReplaceAll(strings.Join(known.Faults, ","), " ", "-"))
 	}
 	for rest != "" {
 		var word string
@@ -265,9 +282,13 @@ func (p *Plan) parseLine(line string, known Names) error {
 		if !hasValue {
 			value = Yes
 		}
-		if name != "" {
-			e.Choose(name, value)
+		if name == "" {
+			continue
 		}
+		if err := e.checkChoice(name, value); err != nil {
+			return err
+		}
+		e.Choose(name, value)
 	}
 	if e.What == ClientEvent && e.Request == nil && err == nil {
 		err = errors.New("a client needs a request")

@@ -12,12 +12,15 @@ import (
 	"github.com/detcd/detcd/sim/world"
 )
 
+// unlimitedOps is a Setup.MaxOps that no run reaches.
+const unlimitedOps = 1 << 20
+
 // Plain returns a setup without visible randomness: messages and disks take a millisecond. Scripts
 // and plans start from it.
 func Plain() Setup {
 	const ms = time.Millisecond
 	return Setup{
-		Seed: 1, Salt: 1, Members: 3, Timeout: 10 * time.Second, MaxOps: 1 << 20,
+		Seed: 1, Salt: 1, Members: 3, Timeout: 10 * time.Second, MaxOps: unlimitedOps,
 		Faults:         make(Rates),
 		Limits:         call.DefaultLimits(),
 		Fair:           world.LinkConditions{MinDelay: ms, MaxDelay: ms, DelayTail: ms, BulkBytesPerSecond: 10 << 20},

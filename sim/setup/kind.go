@@ -1,9 +1,6 @@
 package setup
 
 import (
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/detcd/detcd/sim/world/prng"
@@ -25,20 +22,24 @@ const KindWhole = "whole"
 // Kinds lists the kinds of focused runs.
 var Kinds = []string{KindLiveness, KindDisk, KindCatchUp, KindMembership, KindClients, KindBackup}
 
-// DrawKind draws the setup of a focused run.
-func DrawKind(seed uint64, kind string) (Setup, error) {
-	if !slices.Contains(Kinds, kind) {
-		return Setup{}, fmt.Errorf("no kind of run is named %q; use one of %s, or none for a whole run",
-			kind, strings.Join(Kinds, ", "))
+// minMembers returns the smallest initial cluster of a kind of run.
+func minMembers(kind string) int {
+	if kind == KindLiveness || kind == KindCatchUp {
+		return 3 // a quorum must remain without the faulty member
 	}
+	return 1
+}
+
+// drawFocused draws the setup of a focused run. members, if not 0, replaces the drawn number.
+func drawFocused(seed uint64, kind string, members int) Setup {
 	if kind == KindLiveness {
-		return drawLiveness(seed), nil
+		return drawLiveness(seed, members)
 	}
-	return presets[kind].draw(seed, kind), nil
+	return presets[kind].draw(seed, kind, members)
 }
 
 // drawLiveness draws production's timeouts more often than a preset, as they decide its deadlines.
-func drawLiveness(seed uint64) Setup {
+func drawLiveness(seed uint64, members int) Setup {
 	const ms = time.Millisecond
 	rng := prng.New(seed, KindLiveness)
 	s := Plain()
@@ -49,6 +50,7 @@ func drawLiveness(seed uint64) Setup {
 	for range s.Members {
 		s.Drift = append(s.Drift, rng.Between(-MaxDrift, MaxDrift))
 	}
+	s.resize(members)
 	s.NoticedEnds = rng.Permille(500)
 	s.Fair.MinDelay = 100 * time.Microsecond
 	s.Fair.MaxDelay = rng.Duration(300*time.Microsecond, 10*ms)

@@ -86,13 +86,17 @@ func (se *Setup) pickMembershipChanges() {
 	if selected, selectedExtra := s.Permille(400), extra.Permille(700) && se.Faults["old copy"] == 0; !selected && !selectedExtra {
 		return
 	}
+	se.enableMembershipChanges(s)
+	if d := prng.New(se.Seed, "damage to repair"); se.Faults["damage"] == 0 && d.Permille(400) {
+		se.Faults["damage"] = d.Duration(5*time.Second, 30*time.Second)
+	}
+}
+
+func (se *Setup) enableMembershipChanges(s *prng.Source) {
 	se.MembershipChangeInterval = s.Duration(time.Second, 12*time.Second)
 	se.Node.HealthyAfter = s.Duration(1, 5*time.Second) / 4 // members rarely stay up for long
 	se.Node.PromoteLearners = prng.New(se.Seed, "promotions").Permille(400)
 	se.Limits.StrictReconfig, se.Limits.MaxLearners = s.Permille(600), 1+s.Intn(2)
-	if d := prng.New(se.Seed, "damage to repair"); se.Faults["damage"] == 0 && d.Permille(400) {
-		se.Faults["damage"] = d.Duration(5*time.Second, 30*time.Second)
-	}
 	se.Publishing = true // otherwise no second voter could be added
 	// Clients use the current voters, not the first few. The lagging follower must be an initial
 	// member.

@@ -12,6 +12,8 @@ import (
 type preset struct {
 	// suits reports whether a drawn setup has the features that the kind needs.
 	suits func(*Setup) bool
+	// small keeps the drawn clusters at three members or fewer.
+	small bool
 	// always is injected in every run. A run also has one to three of the others.
 	always, others []string
 	// tune makes the subsystem's rare paths common.
@@ -20,7 +22,8 @@ type preset struct {
 
 var presets = map[string]preset{
 	KindDisk: {
-		suits:  func(s *Setup) bool { return s.Members <= 3 },
+		suits:  func(*Setup) bool { return true },
+		small:  true,
 		always: []string{"failing sites"},
 		others: []string{"broken transfer", "broken transfer", "crash", "blackout", "bad disk",
 			"failed sync", "crammed", "hang", "slow WAL", "rot", "unreadable", "misdirect",
@@ -108,13 +111,14 @@ var features = []func(*Setup) bool{
 // focusedRequests is how many requests the random clients of a focused run send, and its load too.
 const focusedRequests = 120
 
-func (p preset) draw(seed uint64, kind string) Setup {
+func (p preset) draw(seed uint64, kind string, members int) Setup {
 	rng := prng.New(seed, kind)
-	s := draw(rng.Uint64(), kind, nil)
+	s := draw(rng.Uint64(), kind, nil, members)
 	meets := features[rng.Intn(len(features))]
 	// Five members cost twice as much.
-	for !p.suits(&s) || !meets(&s) || s.Members > 3 && rng.Permille(500) {
-		s = draw(rng.Uint64(), kind, nil)
+	costly := func() bool { return members == 0 && s.Members > 3 && (p.small || rng.Permille(500)) }
+	for !p.suits(&s) || !meets(&s) || costly() {
+		s = draw(rng.Uint64(), kind, nil, members)
 	}
 	s.shorten(rng)
 	if kind != KindMembership {

@@ -18,7 +18,7 @@ import (
 // Setup is the configuration that a seed draws before a run.
 type Setup struct {
 	Seed uint64
-	// Kind names a focused run (see DrawKind). It is empty for a whole run.
+	// Kind names a focused run (see Kinds). It is empty for a whole run.
 	Kind    string
 	Members int
 	// GrowTo, if not 0, is how many voters a single initial member grows to, as with kubeadm.
@@ -115,10 +115,22 @@ type Setup struct {
 const MaxDrift = 30_000
 
 // Draw draws a setup. Each kind of fault is off in some seeds, as one fault can mask another.
-func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults) }
+func Draw(seed uint64, faults []Rate) Setup { return draw(seed, "", faults, unusualSize(seed, "")) }
+
+// unusualSize returns an even or large number of members for a few seeds, and otherwise 0. Nine
+// members cost four times as much as the usual sizes.
+func unusualSize(seed uint64, kind string) int {
+	rng := prng.New(seed, "cluster size 136")
+	size := []int{0, 2, 4, 7, 9}[rng.Weighted([]int{925, 25, 25, 15, 10})]
+	if size < minMembers(kind) {
+		return 0
+	}
+	return size
+}
 
 // draw is Draw for any kind. A focused run gets none of the features that take a long time.
-func draw(seed uint64, kind string, faults []Rate) Setup {
+// members, if not 0, replaces the drawn number.
+func draw(seed uint64, kind string, faults []Rate, members int) Setup {
 	s := prng.New(seed, "setup")
 	c := Setup{Seed: seed, Kind: kind, Faults: make(Rates), LateStarts: true, OlderBuilds: true,
 		EarlyFaults: true}
@@ -126,6 +138,7 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	for range c.Members {
 		c.Drift = append(c.Drift, s.Between(-MaxDrift, MaxDrift))
 	}
+	c.resize(members)
 	c.Node = pickNode(s)
 	if rng := prng.New(seed, "catch up"); rng.Permille(300) {
 		c.Node.CatchUpBytes = rng.Between(1, 4<<10) // so small that one turn may exceed it
@@ -203,6 +216,15 @@ func draw(seed uint64, kind string, faults []Rate) Setup {
 	c.pickGrowth()
 	c.pickLoad(faults)
 	return c
+}
+
+// resize replaces the drawn number of members, unless members is 0. It shifts no other draw.
+func (se *Setup) resize(members int) {
+	se.Members = cmp.Or(members, se.Members)
+	for rng := prng.New(se.Seed, "more drift"); len(se.Drift) < se.Members; {
+		se.Drift = append(se.Drift, rng.Between(-MaxDrift, MaxDrift))
+	}
+	se.Drift = se.Drift[:se.Members]
 }
 
 // pickRetention draws how much WAL is retained for lagging members. In over half of the runs the

@@ -63,6 +63,10 @@ func Bounded(
 		return sim.Simulate(recording).RecordedPlan.Spare
 	}
 	p = s.shrink()
+	if r.Failure.Invariant != plan.Invariant {
+		// Other lines may still refer to the members and words that are gone.
+		p = sim.Simulate(sim.Options{Plan: p, Mixed: o.Mixed, Without: o.Without}).FollowedPlan
+	}
 	p.Until = 0
 	p.Title = fmt.Sprintf("Violates %q: %s", r.Failure.Kind(), Size(p))
 	return p, nil
@@ -353,11 +357,20 @@ func (s *shrinker) extendFaultPhase(p *plan.Plan) *plan.Plan {
 	defer func() { s.plan = saved }()
 	s.plan = p
 	faultPhase, err := time.ParseDuration(s.setting("FaultPhase"))
-	if n := len(p.Events); n > 0 && (err != nil || faultPhase < p.Events[n-1].At) {
+	if n := timedEvents(p); n > 0 && (err != nil || faultPhase < p.Events[n-1].At) {
 		p = s.withSetting("FaultPhase", p.Events[n-1].At+time.Second)
 	}
 	p.With = slices.DeleteFunc(p.With, runsAfterFaults)
 	return p
+}
+
+// timedEvents returns the number of events before those at plan.Never.
+func timedEvents(p *plan.Plan) int {
+	never := func(e plan.Event) bool { return e.At == plan.Never }
+	if i := slices.IndexFunc(p.Events, never); i >= 0 {
+		return i
+	}
+	return len(p.Events)
 }
 
 // smallPlanEvents is the most events for which per-event passes are affordable.
@@ -437,7 +450,7 @@ func (s *shrinker) simplifyChoices() {
 // shortenGaps halves the long gaps between events.
 func (s *shrinker) shortenGaps() {
 	last := time.Duration(0)
-	for i := 0; i < len(s.plan.Events) && len(s.plan.Events) <= smallPlanEvents; i++ {
+	for i := 0; i < timedEvents(s.plan) && len(s.plan.Events) <= smallPlanEvents; i++ {
 		for {
 			gap := s.plan.Events[i].At - last
 			if gap <= minGap || !s.adoptFirstFailing(s.shiftEarlier(i, gap/2)) {
@@ -458,7 +471,7 @@ func (s *shrinker) shiftEarlier(i int, delta time.Duration) *plan.Plan {
 	if faultPhase, err := time.ParseDuration(s.setting("FaultPhase")); err == nil {
 		p = s.withSetting("FaultPhase", faultPhase-delta)
 	}
-	for ; i < len(p.Events); i++ {
+	for ; i < timedEvents(p); i++ {
 		p.Events[i].At -= delta
 	}
 	return p

@@ -102,7 +102,9 @@ func TestPlan_PlannedClientsKeepTheRules(t *testing.T) {
 		s.try = func(plans []*plan.Plan) int {
 			for _, p := range plans {
 				r := sim.Simulate(sim.Options{Plan: p})
-				if r.Failure != nil && !slices.Contains(lockInvariants, r.Failure.Kind()) {
+				// The requests may name a member that this run does not add.
+				if r.Failure != nil && r.Failure.Invariant != plan.Invariant &&
+					!slices.Contains(lockInvariants, r.Failure.Kind()) {
 					t.Errorf("seed %d, with its clients told: %s: %v", seed, r.Failure.Invariant, r.Failure)
 				}
 			}

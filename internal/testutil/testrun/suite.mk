@@ -29,7 +29,7 @@ _go-test:
 	DETCD_LONG= $(GOTEST) ./...
 
 _quick-wasm:
-	@$(MAKE) --no-print-directory sim-wasm-test WASM_SEEDS=32 WASM_FOCUSED= WASM_JS=
+	@$(MAKE) --no-print-directory sim-wasm-test WASM_SEEDS=32 WASM_FOCUSED= WASM_CHOSEN= WASM_JS=
 
 # The rest, in three stages.
 

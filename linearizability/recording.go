@@ -1,0 +1,93 @@
+package linearizability
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/detcd/detcd/linearizability/search"
+)
+
+// Recording is an immutable history of calls and watches, from a Recorder or from Load.
+type Recording struct{ history search.History }
+
+// Verdict is the outcome of a check.
+type Verdict int
+
+const (
+	// Undecided means that the check found no violation, but cannot rule one out.
+	Undecided Verdict = iota
+	// Passed means that one order of all calls explains every response and every event.
+	Passed
+	// Violated means that no such order exists.
+	Violated
+)
+
+func (v Verdict) String() string { return [...]string{"undecided", "pass", "violation"}[v] }
+
+// Result is the result of Recording.Check.
+type Result struct {
+	Verdict Verdict
+	// Reason says why the verdict is not Passed. For a violation, it lists the few operations that
+	// contradict each other, in order of revision.
+	Reason string
+	// Visualize writes a violation as porcupine's HTML page. It is nil for other verdicts.
+	Visualize func(io.Writer) error
+	// Reads and Writes count the successful calls, by whether they changed a key. Unknown counts
+	// the other calls, and Events the events that watchers received.
+	Reads, Writes, Unknown, Events int
+	// Unanswered are the clients without a successful call.
+	Unanswered []string
+}
+
+// String returns the verdict, the counts and the reason.
+func (r Result) String() string {
+	summary := fmt.Sprintf("%v: %d reads, %d writes, %d events, %d unknown outcomes",
+		r.Verdict, r.Reads, r.Writes, r.Events, r.Unknown)
+	return strings.TrimSpace(summary + "\n" + r.Reason)
+}
+
+// maxSearchSteps is some seconds of search, beyond the time that is proportional to the history.
+const maxSearchSteps = 20_000_000
+
+// Check checks that the calls are linearizable, with their revisions, and that each watcher
+// received every event in order, up to its last one. Serializable reads and reads of old revisions
+// must match their revision.
+//
+// The recorded keys must not exist before the recording, which must have every write to them: use
+// a new prefix. Writes to other keys, compactions and the expiry of leases do no harm.
+//
+// The verdict is Undecided if ctx ends, if the search reaches its limit, or if fewer than a tenth
+// of the calls succeeded.
+func (r *Recording) Check(ctx context.Context) Result {
+	prefix := sharedPrefix(r.history.Operations)
+	found := search.Check(ctx, r.history,
+		search.Options{MaxSteps: maxSearchSteps, Format: prefix.format})
+	result := Result{Reason: found.Undecided, Reads: found.Reads, Writes: found.Writes,
+		Unknown: found.Unknown, Events: found.Events, Unanswered: r.unanswered()}
+	answered := found.Reads + found.Writes
+	switch {
+	case found.Violation != nil:
+		result.Verdict = Violated
+		result.Reason = found.Violation.Text + prefix.legend()
+		result.Visualize = found.Violation.Draw
+	case found.Undecided != "":
+	case answered == 0 || 9*answered < found.Unknown:
+		result.Reason = fmt.Sprintf("only %d of %d calls succeeded", answered, answered+found.Unknown)
+	default:
+		result.Verdict = Passed
+	}
+	return result
+}
+
+func (r *Recording) unanswered() []string {
+	answered := map[string]bool{}
+	for _, o := range r.history.Operations {
+		answered[o.Client] = answered[o.Client] || o.Response != nil
+	}
+	maps.DeleteFunc(answered, func(_ string, ok bool) bool { return ok })
+	return slices.Sorted(maps.Keys(answered))
+}

@@ -21,7 +21,7 @@ import (
 	"github.com/detcd/detcd/cmd/internal/parse"
 )
 
-// checkFlags are the flags of both checks.
+// checkFlags are the flags of check perf and check datascale.
 type checkFlags struct {
 	load, prefix            string
 	autoCompact, autoDefrag bool
@@ -94,7 +94,8 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	perf.register(perfCommand.Flags(), "/etcdctl-check-perf/")
 	scale.register(scaleCommand.Flags(), "/etcdctl-check-datascale/")
-	return parentCommand("check <subcommand>", "Check the cluster's performance", perfCommand, scaleCommand)
+	return parentCommand("check <subcommand>", "Check the cluster's consistency or performance",
+		a.checkLinearizabilityCommand(), perfCommand, scaleCommand)
 }
 
 // dialLoadClients connects, and checks that the load's prefix is unused. The caller must close the

@@ -84,6 +84,9 @@ elect database --listen             # prints each leader`,
 	"role grant-permission":  `role grant-permission writer readwrite --prefix users/`,
 	"role revoke-permission": `role revoke-permission writer --prefix users/`,
 
+	"check linearizability": `check linearizability --endpoints=10.0.0.1:2379,10.0.0.2:2379 --duration=5m
+check linearizability --history=history.jsonl.gz`,
+
 	"check perf":      `check perf --load=m`,
 	"check datascale": `check datascale --load=s`,
 	"make-mirror":     `make-mirror --prefix=users/ 10.1.0.1:2379`,

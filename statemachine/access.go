@@ -56,7 +56,7 @@ func newAccess(h *head, t *tables, caller logentry.Caller) Access {
 	case !exists, caller.AuthRevision < u.minRevision, caller.AuthRevision < h.auth.minRevision:
 		markStaleCredentials.Hit()
 		a.err = rpctypes.ErrGRPCInvalidAuthToken
-	case h.following.RootOnly && caller.User != RootName:
+	case h.following.RootOnly && !slices.Contains(u.roles, RootName):
 		a.err = ErrRootOnly
 	default:
 		a.roles = u.roles

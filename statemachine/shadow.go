@@ -28,10 +28,10 @@ var (
 	errNoShadow = failedPrecondition("this cluster is not a shadow: its members were not started with --follow")
 	errPromoted = failedPrecondition("this cluster was promoted, and accepts writes; to roll back, use " +
 		"`detcdutl export`")
-	// ErrRootOnly rejects other users while Following.RootOnly is set.
-	ErrRootOnly = status.Error(codes.PermissionDenied, "detcd: this shadow serves only the user "+
-		"root, as it cannot notice changes of its source's users. That needs all source members "+
-		"running, with etcd 3.5 or later")
+	// ErrRootOnly rejects users without the root role while Following.RootOnly is set.
+	ErrRootOnly = status.Error(codes.PermissionDenied, "detcd: this shadow serves only the root "+
+		"role, as its source may have a member with etcd 3.4, which does not report changes of "+
+		"users. Until the promotion, send this request to the source")
 	// ErrCopying rejects reads on a shadow whose initial copy is incomplete.
 	ErrCopying = status.Error(codes.Unavailable,
 		"detcd: this shadow is still copying its source; `detcdctl follow status` shows the "+
@@ -65,10 +65,7 @@ func (m *Machine) applyFollow(r *logentry.Follow) error {
 	}
 	switch r.Kind {
 	case logentry.FollowChanges:
-		if m.guardsShadow() {
-			m.syncLeases(r.Leases)
-		}
-		return m.followChanges(&r.Changes, r.Revision)
+		return m.followChanges(&r.Changes, r.Leases, r.Revision)
 	case logentry.FollowCompact:
 		_, err := m.compact(&pb.CompactionRequest{Revision: r.Revision})
 		return err
@@ -211,8 +208,8 @@ func (m *Machine) applyOperatorCommand(r *logentry.Follow) error {
 const (
 	// termMargin allows for elections at the source since the last poll.
 	termMargin = 1000
-	// UnknownTTL is the TTL in seconds of a lease that is known only from its keys. Only entries
-	// before format.GuardedShadows create such a lease.
+	// UnknownTTL is the TTL in seconds of a lease that is known only from its keys. From
+	// format.GuardedShadows on, that takes a source that did not answer when its first key arrived.
 	UnknownTTL = 60
 )
 

@@ -37,12 +37,15 @@ var (
 )
 
 // followChanges applies the source's changes. If they do not follow from the state, the shadow
-// stops. gapsEnd is as for copyGap.
-func (m *Machine) followChanges(c *logentry.Changes, gapsEnd int64) error {
+// stops. leases are the new ones of their keys, and gapsEnd is as for copyGap.
+func (m *Machine) followChanges(c *logentry.Changes, leases []logentry.Lease, gapsEnd int64) error {
 	f := &m.following
 	if c.After != m.Revision() || c.Piece != 0 && c.Piece != int64(m.staged.Len()) ||
 		c.Copied && f.Phase != logentry.Copying {
 		return ErrStaleStep
+	}
+	if m.guardsShadow() {
+		m.syncLeases(leases)
 	}
 	if f.Phase > logentry.Freezing {
 		markUnfrozen.Hit()
@@ -175,7 +178,7 @@ func (m *Machine) followRevision(list []logentry.Followed, changes *logentry.Cha
 		m.keys.SetSubRevision(sub)
 		if c.Number != 0 {
 			if l := (logentry.Lease{ID: c.Lease}); l.ID != 0 && !m.leases.Has(l) {
-				m.leases.Put(l) // in a copy or an old format, its TTL arrives later
+				m.leases.Put(l) // its TTL arrives later
 			}
 			m.putVersion(&c.KeyValue)
 		} else if m.keys.Current(c.Key) != nil {

@@ -75,6 +75,7 @@ func (l *Leader) fetchSnapshot(endpoint string, finish func(error), next func(*s
 				fail(err)
 				return
 			}
+			l.clusterVersion = new(s.ClusterVersion)
 			if !frozen {
 				l.bumpRevision = bumped
 				l.bumpKnown = true

@@ -10,7 +10,8 @@ import (
 )
 
 // A lease's TTL is proposed together with its first key. So a forced promotion or a backup knows
-// the TTL of every key, whenever the source is lost.
+// the TTL of every key. If the source does not answer, the keys go first, and a poll brings their
+// TTLs later: the source may be lost, and the shadow then has the only copy of those writes.
 
 // goneTTL is the TTL of a lease that the source no longer has, while the deletion of its keys is
 // still to come. If the source is lost first, they expire at once.
@@ -41,6 +42,39 @@ func (b *batcher) newLeases(v *statemachine.View, c *logentry.Changes) (leases [
 	}
 	b.leaseIDs = b.leaseIDs[:0]
 	return leases
+}
+
+var markTTLsMissed = mark.Rare("a shadow stores keys whose TTLs the source has not reported")
+
+// addTTLs fetches the TTLs of a request's leases, and omits those that it cannot get. After a
+// failure it asks no more until the source responds, or each waiting batch would await a timeout.
+func (l *Leader) addTTLs(endpoint string, r *logentry.Follow, next func()) {
+	omitUnknown := func() {
+		markTTLsMissed.HitIf(len(r.Leases) > 0)
+		r.Leases = slices.DeleteFunc(r.Leases, func(e logentry.Lease) bool { return e.TTL <= 0 })
+		next()
+	}
+	if l.ttlsMissed {
+		omitUnknown()
+		return
+	}
+	l.fetchTTLs(endpoint, r.Leases, func(err error) {
+		if err == nil {
+			next()
+			return
+		}
+		l.failOver(endpoint)
+		l.ttlsMissed = true
+		omitUnknown()
+	})
+}
+
+// resumeTTLs is called when the source responds. It makes the poll for missed TTLs due.
+func (l *Leader) resumeTTLs() {
+	if l.ttlsMissed {
+		l.ttlsMissed = false
+		l.tasks[taskLeases].due = l.Now()
+	}
 }
 
 // proposeChanges proposes a batch with its new leases. A TTL of 0 means that the lease has ended.

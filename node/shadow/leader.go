@@ -80,6 +80,8 @@ type Leader struct {
 	usersSyncedAt, usersPausedUntil port.Instant
 	// outdatedUsers identifies the last users that a download has failed to replace, or is nil.
 	outdatedUsers *logentry.UsersMark
+	// ttlsMissed is set from a failed request for a key's TTL until the source responds again.
+	ttlsMissed bool
 	// copying is the snapshot being copied. It is nil while the lane reads it.
 	copying *sourceSnapshot
 	backoff fetchBackoff

@@ -176,14 +176,7 @@ func (w *watchReplicator) next() {
 			return
 		}
 		r := &logentry.Follow{Kind: logentry.FollowChanges, Changes: c, Leases: w.newLeases(v, &c)}
-		w.fetchTTLs(w.feedEndpoint, r.Leases, func(err error) {
-			if err != nil {
-				w.failOver(w.feedEndpoint)
-				w.done(err)
-				return
-			}
-			w.proposeChanges(r, then(w.done, w.next))
-		})
+		w.addTTLs(w.feedEndpoint, r, func() { w.proposeChanges(r, then(w.done, w.next)) })
 		return
 	}
 	if w.cancelResponse != nil {

@@ -54,6 +54,8 @@ type client struct {
 	term uint64
 	// statuses has each endpoint's last status. It is never iterated.
 	statuses map[string]*pb.StatusResponse
+	// clusterVersion is that of the last snapshot. It is nil until one is read.
+	clusterVersion *string
 }
 
 func newClient(o Options, h Host) *client {
@@ -159,6 +161,7 @@ func (l *Leader) pollSource(done func(error)) {
 		done(err)
 	}
 	l.fetchHead(endpoint, onError, func(int64) {
+		l.resumeTTLs()
 		l.fetchCompactRevision(endpoint, then(done, func() { l.compact(done) }))
 	})
 }

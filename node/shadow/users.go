@@ -1,11 +1,13 @@
 package shadow
 
 import (
+	"cmp"
 	"errors"
-	"slices"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
@@ -17,7 +19,7 @@ import (
 const usersPauseFactor = 3
 
 // pollUsers runs one round of taskUsers. It copies the users if the source's auth revision has
-// changed. If the source cannot report that, the shadow serves only root.
+// changed. If the source cannot report that, the shadow serves only the root role.
 func (l *Leader) pollUsers(done func(error)) {
 	step, endpoint := l.state().Step, l.endpoint()
 	if l.reportsAuthRevision() {
@@ -32,23 +34,45 @@ func (l *Leader) pollUsers(done func(error)) {
 	}
 	// While the source is down, no keys arrive either. A new leader may still lack a version.
 	l.fetchHead(endpoint, done, func(int64) {
-		l.fetchVersions(func(error) {
+		l.fetchLowestVersion(step, func(err error) {
 			if l.reportsAuthRevision() {
-				done(nil)
+				done(err)
 				return
 			}
-			l.setRootOnly(true, then(done, func() { l.pollUsersOfOldSource(step, endpoint, done) }))
+			finish := func(later error) { done(cmp.Or(later, err)) }
+			l.setRootOnly(true, then(done, func() { l.pollUsersOfOldSource(step, endpoint, finish) }))
 		})
 	})
 }
 
+var markVersionFromSnapshot = mark.Rare("a shadow reads its source's version from a snapshot")
+
+// fetchLowestVersion finds out whether a member runs etcd 3.4. If one is down or not listed, only a
+// snapshot tells, so the users are copied from one.
+func (l *Leader) fetchLowestVersion(step uint64, done func(error)) {
+	l.fetchVersions(func(unknown error) {
+		if unknown == nil || l.clusterVersion != nil || l.reportsAuthRevision() {
+			done(nil)
+			return
+		}
+		markVersionFromSnapshot.Hit()
+		l.syncUsers(step, done)
+	})
+}
+
 // reportsAuthRevision reports whether no member can be an etcd 3.4, which AuthStatus would crash.
-// The members of a cluster differ by at most one minor version.
+// The members of a cluster differ by at most one minor version, and none is older than the cluster
+// version.
 func (c *client) reportsAuthRevision() bool {
-	return c.allAtLeast(5) ||
-		slices.ContainsFunc(c.state().Source.Members, func(m logentry.SourceMember) bool {
-			return versionAtLeast(c.statuses[m.Endpoint].GetVersion(), 6, 0)
-		})
+	var hasOld, hasNew bool
+	for _, m := range c.state().Source.Members {
+		if r := c.statuses[m.Endpoint]; r != nil {
+			hasOld = hasOld || !versionAtLeast(r.GetVersion(), 5, 0)
+			hasNew = hasNew || versionAtLeast(r.GetVersion(), 6, 0)
+		}
+	}
+	return hasNew || c.allAtLeast(5) ||
+		!hasOld && c.clusterVersion != nil && strings.HasPrefix(*c.clusterVersion, "3.5.")
 }
 
 // pollUsersOfOldSource copies the users periodically, and once authentication is enabled. Calls

@@ -1,12 +1,16 @@
 package shadow
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -40,7 +44,8 @@ func TestUsers_OnlyRootIsServedWhileChangesGoUnnoticed(t *testing.T) {
 	r.must(logentry.Follow{Kind: logentry.FollowUsers, Step: r.state().Step,
 		Auth: logentry.ImportedAuth{Enabled: true, Revision: 1, TokenKey: []byte("key"),
 			Users: []*authpb.User{
-				{Name: []byte("root"), Roles: []string{"root"}}, {Name: []byte("app")}}}})
+				{Name: []byte("root"), Roles: []string{"root"}}, {Name: []byte("app")},
+				{Name: []byte("admin"), Roles: []string{"root"}}}}})
 	expect := func(when string, want error) {
 		t.Helper()
 		r.pass(3 * time.Second)
@@ -48,8 +53,8 @@ func TestUsers_OnlyRootIsServedWhileChangesGoUnnoticed(t *testing.T) {
 			caller := logentry.Caller{User: name, AuthRevision: statemachine.CertAuthRevision}
 			return r.View().Access(caller).Known()
 		}
-		if root, app := known(statemachine.RootName), known("app"); root != nil || app != want {
-			t.Errorf("%s: root gets %v, and another user %v", when, root, app)
+		if admin, app := known("admin"), known("app"); admin != nil || app != want {
+			t.Errorf("%s: the root role gets %v, and another user %v", when, admin, app)
 		}
 	}
 	expect("etcd 3.4", statemachine.ErrRootOnly)
@@ -60,9 +65,61 @@ func TestUsers_OnlyRootIsServedWhileChangesGoUnnoticed(t *testing.T) {
 	expect("while the source is down", nil)
 	r.down = false
 	r.gone = []string{"c"}
-	expect("while a version is unknown", statemachine.ErrRootOnly)
+	expect("while a version is unknown, and snapshots fail", statemachine.ErrRootOnly)
 	r.must(logentry.Follow{Kind: logentry.FollowForce})
 	expect("after a promotion", nil)
+}
+
+// The third member is down or not listed, and may run etcd 3.4. The cluster version decides.
+func TestUsers_OfASourceWithASilentMember(t *testing.T) {
+	for version, rootOnly := range map[string]bool{"3.4.0": true, "3.5.0": false} {
+		for _, listed := range []bool{false, true} {
+			r := newRigAt(t, format.GuardedShadows, "a", "b", "c")
+			r.version = "3.5.36"
+			if listed {
+				r.gone = []string{"c"}
+			} else {
+				r.added = []*pb.Member{{ID: 9}}
+			}
+			r.snapshot = databaseOfVersion(t, version)
+			r.authRevision = 2 // as in that snapshot
+			polls := 0
+			r.asked = func(request proto.Message) {
+				if _, ok := request.(*pb.AuthStatusRequest); ok {
+					polls++
+				}
+			}
+			r.following()
+			if r.state().RootOnly != rootOnly || (polls == 0) != rootOnly || r.snapshots != 1 {
+				t.Errorf("cluster version %s, listed: %v: %d polls and %d snapshots lead to %+v",
+					version, listed, polls, r.snapshots, r.state())
+			}
+		}
+	}
+}
+
+// databaseOfVersion returns an empty database with a cluster version. detcd's own have none.
+func databaseOfVersion(t *testing.T, version string) []byte {
+	path := filepath.Join(t.TempDir(), "db")
+	if err := os.WriteFile(path, newRig(t, "a").following().database(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	db, err := bbolt.Open(path, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = db.Update(func(tx *bbolt.Tx) error {
+		bucket, err := tx.CreateBucketIfNotExists([]byte("cluster"))
+		if err != nil {
+			return err
+		}
+		return bucket.Put([]byte("clusterVersion"), []byte(version))
+	})
+	content, readErr := os.ReadFile(path)
+	if err := errors.Join(err, readErr, db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return content
 }
 
 // The rig's source fails every snapshot.
@@ -73,15 +130,7 @@ func TestUsers_NoKeysArriveWhileChangedOnesCannotBeRead(t *testing.T) {
 			r.auth, r.authRevision = true, 6
 		}
 		r.pass(time.Minute)
-		r.head++
-		r.keys++
-		kv := &mvccpb.KeyValue{Key: []byte("secret"), CreateRevision: r.head, ModRevision: r.head,
-			Version: 1}
-		feed := r.feeds[len(r.feeds)-1]
-		deliver := feed.waiting
-		feed.waiting = nil
-		deliver([]*pb.WatchResponse{{Header: &pb.ResponseHeader{ClusterId: sourceID},
-			Events: []*mvccpb.Event{{Kv: kv}}}}, nil)
+		r.deliver("secret", 0)
 		r.pass(time.Second)
 		if copied := r.View().Revision() == r.head; copied == changed {
 			t.Errorf("the users have changed: %v; the key is copied: %v", changed, copied)

@@ -66,8 +66,8 @@ const (
 	Census
 )
 
-// GuardedShadows copies a lease's TTL together with its keys, and lets a shadow serve only root
-// while it cannot notice changes of its source's users. It is the same version as Census.
+// GuardedShadows copies a lease's TTL together with its keys, and lets a shadow serve only the root
+// role while it cannot notice changes of its source's users. It is the same version as Census.
 const GuardedShadows = Census
 
 // Admission records each member's disk in the state. A new voter counts only once it has caught up,

@@ -28,6 +28,8 @@ type observed struct {
 	bugTriggered bool
 	// oldFormat is set if the shadow has followed in a format that copies TTLs late.
 	oldFormat bool
+	// missedTTL is set if a request for a TTL has failed. Keys may then go without theirs.
+	missedTTL bool
 }
 
 // summary is a state without its keys.
@@ -90,12 +92,13 @@ func (p *pair) addChecks() {
 	})
 }
 
-// checkTTLs requires that a forced promotion or a backup would have to guess no TTL.
+// checkTTLs requires that a forced promotion or a backup would have to guess no TTL that the source
+// was able to report.
 func (p *pair) checkTTLs(m *cluster.Process, v *statemachine.View) {
 	phase := v.Following().Phase
 	p.oldFormat = p.oldFormat || phase.Follows() && v.Format() < format.GuardedShadows
 	v.Leases(func(l logentry.Lease) bool {
-		if l.TTL == 0 && phase > logentry.Copying && !p.oldFormat {
+		if l.TTL == 0 && phase > logentry.Copying && !p.oldFormat && !p.missedTTL {
 			p.failf("a shadow knows the TTL of each lease", "%s lacks that of %x", m.Replica, l.ID)
 		}
 		return true

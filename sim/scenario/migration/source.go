@@ -66,6 +66,13 @@ func (s sourcePort) timeOutIfUnreachable(done func()) bool {
 // Ask implements port.Source.
 func (s sourcePort) Ask(endpoint string, request proto.Message, done func(proto.Message, error)) {
 	s.checkHarmless(request)
+	if _, isTTL := request.(*pb.LeaseTimeToLiveRequest); isTTL {
+		deliver := done
+		done = func(m proto.Message, err error) {
+			s.missedTTL = s.missedTTL || err != nil
+			deliver(m, err)
+		}
+	}
 	if s.timeOutIfUnreachable(func() { done(nil, errTimeout) }) {
 		return
 	}

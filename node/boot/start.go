@@ -124,7 +124,7 @@ type Identity struct {
 // at the first start, from the flags or the cluster that it joins. damage is the error of the
 // previous start, or nil. Dir is set once the directory is open, even if Begin then fails.
 func (s *Start) Begin(damage error) (ident Identity, err error) {
-	if err := cmp.Or(s.checkNested(), s.checkOldWAL()); err != nil {
+	if err := cmp.Or(s.checkNested(), s.checkOldWAL(), s.checkMountedIfNew()); err != nil {
 		return ident, err
 	}
 	err = s.open()
@@ -159,6 +159,15 @@ func (s *Start) checkNested() error {
 	return fmt.Errorf("%s has a member only in its subdirectory %s (nothing was changed). To "+
 		"serve that data, run `detcd --data-dir %s`. For a new member, choose another directory",
 		s.DataDir, datadir.NestedName, shellword.Quote(nested))
+}
+
+// checkMountedIfNew precedes open, which would record a --wal-dir that the disk then lacks once it
+// is mounted. identify checks a directory that has had a member, but has no identity.
+func (s *Start) checkMountedIfNew() error {
+	if s.MissingMount == nil || datadir.HoldsMember(s.FileSystem, s.DataDir) {
+		return nil
+	}
+	return s.checkMounted()
 }
 
 func (s *Start) open() error {

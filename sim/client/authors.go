@@ -63,7 +63,7 @@ func (cl *Clients) NoteAuthors(v *statemachine.View) {
 			for _, version := range versions {
 				a := requests.Author{Key: q.Key, Revision: version.GetModRevision(), Known: version.Author != nil}
 				if a.Known {
-					a.User, a.Time = version.Author.User, simulatedTime(version.Author.UnixMs)
+					a.User, a.Time = version.Author.User, cl.simulatedTime(version.Author.UnixMs)
 				}
 				want, isPut := addresses[a.Revision]
 				if isPut && a.Known && version.Author.Address != want {
@@ -86,7 +86,7 @@ func (cl *Clients) observedAuthors(t *linearizability.CommittedLog) []requests.A
 		for _, v := range resp.GetVersions() {
 			all = append(all, requests.Author{
 				Key: o.Request.(*inspectpb.HistoryRequest).GetKey(), Revision: v.GetModRevision(),
-				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: simulatedTime(v.GetAuthor().GetUnixMs()),
+				Known: v.Author != nil, User: v.GetAuthor().GetUser(), Time: cl.simulatedTime(v.GetAuthor().GetUnixMs()),
 			})
 		}
 	}
@@ -98,6 +98,6 @@ func (cl *Clients) observedAuthors(t *linearizability.CommittedLog) []requests.A
 	return all
 }
 
-func simulatedTime(unixMs int64) int64 {
-	return int64(time.UnixMilli(unixMs).Sub(cluster.WallClockStart))
+func (cl *Clients) simulatedTime(unixMs int64) int64 {
+	return int64(time.UnixMilli(unixMs).Sub(cl.WallClockStart))
 }

@@ -33,6 +33,8 @@ type Cluster struct {
 	World  *world.World
 	Story  *story.Story
 	Counts counts.Counts
+	// WallClockStart is the true wall-clock time at the start of the run.
+	WallClockStart time.Time
 	// Effects are the reversible faults that are active.
 	Effects *effect.Table
 	// Bucket receives the continuous backup. It is nil without one.
@@ -85,6 +87,7 @@ func New(s setup.Setup, tracer *world.Tracer) *Cluster {
 // seed does not decide Raft's election timeouts.
 func NewUnseeded(s setup.Setup, tracer *world.Tracer) *Cluster {
 	c := &Cluster{Setup: s, World: world.New(s.Seed, tracer)}
+	c.WallClockStart = wallClockStart(s.Seed)
 	c.Setup.Node.Bootstrap, c.Setup.Node.ClusterID = s.Bootstrap()
 	c.World.KeyByLocation(s.Salt)
 	c.Effects = effect.New(c.World, &c.Setup.Fair)

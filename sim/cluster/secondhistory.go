@@ -14,6 +14,7 @@ func (c *Cluster) NewRival() *Cluster {
 		Healed:  true,
 		origin:  c,
 	}
+	c.rival.WallClockStart = c.WallClockStart
 	notify(c.On.Rival, c.rival)
 	return c.rival
 }

@@ -3,10 +3,19 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// WallClockStart is the true wall-clock time at the start of a run. It is deliberately not round.
-var WallClockStart = time.Date(2001, 2, 3, 4, 5, 6, 7, time.UTC)
+// wallClockStart returns the true wall-clock time at the start of a run. It is deliberately not
+// round. Members take 2001 for a wrong clock, and choose gaps otherwise then (core.GapAfter).
+func wallClockStart(seed uint64) time.Time {
+	year := 2001
+	if prng.New(seed, "year").Permille(500) {
+		year = 2029
+	}
+	return time.Date(year, 2, 3, 4, 5, 6, 7, time.UTC)
+}
 
 // wallClock is a host's wall clock. It records all its steps, so that checks can find when it
 // showed a date.
@@ -20,7 +29,7 @@ type clockStep struct{ at, offset time.Duration }
 
 // Date implements port.WallClock.
 func (c *wallClock) Date() time.Time {
-	return WallClockStart.Add(c.cluster.World.Now() + c.steps[len(c.steps)-1].offset)
+	return c.cluster.WallClockStart.Add(c.cluster.World.Now() + c.steps[len(c.steps)-1].offset)
 }
 
 // SetClockError steps a replica's wall clock so that it is ahead by offset, which may be negative.
@@ -37,7 +46,7 @@ func (s *Replica) SetClockError(offset time.Duration) {
 func (s *Replica) ClockErrorAt(date time.Time) (offset time.Duration, shown bool) {
 	until := s.Cluster.World.Now()
 	for _, step := range slices.Backward(s.wallClock.steps) {
-		at := date.Sub(WallClockStart) - step.offset
+		at := date.Sub(s.Cluster.WallClockStart) - step.offset
 		if at > step.at-time.Millisecond && at <= until {
 			return step.offset, true
 		}

@@ -48,7 +48,7 @@ func (c *Cluster) startServer(p *cluster.Process) {
 	se.Host = apihost.New(p, func(c *serve.Call) { se.runnable = append(se.runnable, c) })
 	se.cluster = c
 	se.process = p
-	now := func() time.Time { return cluster.WallClockStart.Add(c.sim.World.Now()) }
+	now := func() time.Time { return c.sim.WallClockStart.Add(c.sim.World.Now()) }
 	se.api = se.StartServer(frontend.ServerConfig{
 		Budget: serve.NewBudget(serve.BudgetConfig{Host: se.Host, Bytes: poolBytes}),
 		Admitter: call.Admitter{

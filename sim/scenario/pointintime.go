@@ -32,7 +32,7 @@ func PointInTime(r *Run) {
 				break
 			}
 			checkStateAt(r, s, p, offline.RecoveryTarget{Index: 1 + rng.Below(last)})
-			checkStateAt(r, s, p, offline.RecoveryTarget{Time: cluster.WallClockStart.Add(rng.Duration(0, r.World.Now()))})
+			checkStateAt(r, s, p, offline.RecoveryTarget{Time: r.WallClockStart.Add(rng.Duration(0, r.World.Now()))})
 			checkStateAt(r, s, p, offline.RecoveryTarget{Revision: 1 + int64(rng.Below(last))})
 		}
 	}
@@ -79,7 +79,7 @@ func timeMismatch(r *Run, index, last uint64, t time.Time) string {
 }
 
 func appliedAt(r *Run, index uint64) time.Time {
-	return cluster.WallClockStart.Add(time.Duration(r.Checks.First[index-1].Time))
+	return r.WallClockStart.Add(time.Duration(r.Checks.First[index-1].Time))
 }
 
 // entryTooLate returns a reason if an entry is not part of the state at t.

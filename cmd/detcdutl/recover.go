@@ -83,9 +83,10 @@ func printRecovered(out io.Writer, opts *offlinedir.RecoverOptions, revisions *r
 	fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 		opts.DataDir, result.Cluster, uint64(result.Member))
 	fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d.\n", result.Revision, result.Index, result.Term)
+	revisions.start = max(revisions.start, result.CompactedAt)
 	revisions.printFirst(out, result.Revision, result.GapDue)
-	if result.HoldEnded {
-		fmt.Fprintf(out, "Warning: %s.\n", offline.HoldEndedWarning)
+	if result.CompactedAt != 0 {
+		fmt.Fprintf(out, "Warning: %s.\n", offline.HeldFormatWarning)
 	}
 	if n := result.Index - result.Committed; n > 0 {
 		fmt.Fprintf(out, "The last entries (%d) were not yet marked as committed. They were "+

@@ -93,9 +93,10 @@ Output formats: simple, json.`,
 			fmt.Fprintf(out, "%s now holds the new cluster %x. Member %x is its only voter.\n",
 				opts.DataDir, result.Cluster, uint64(result.Member))
 			fmt.Fprintf(out, "It ends at revision %d, with entry %d of term %d of cluster %x.\n", result.Revision, result.Index, result.Term, result.Before)
+			revisions.start = max(revisions.start, result.CompactedAt)
 			revisions.printFirst(out, result.Revision, result.GapDue)
-			if result.HoldEnded {
-				fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", offline.HoldEndedWarning)
+			if result.CompactedAt != 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", offline.HeldFormatWarning)
 			}
 			return p.printRestored(out.String(), restoreResult{
 				DataDir: opts.DataDir, Cluster: fmt.Sprintf("%x", result.Cluster),

@@ -101,7 +101,7 @@ func (r *revisionFlags) choose(
 		}
 	}
 	return offline.Revisions{KeepRevisions: r.keep, KnownRevision: known,
-		RevisionBump: int64(r.bump), StartRevision: r.start}, nil
+		RevisionBump: int64(r.bump), StartRevision: r.start, Now: now}, nil
 }
 
 // skips reports whether the flags make the tool skip revisions, instead of the new cluster.

@@ -71,7 +71,7 @@ func (e *Environment) Begin(ctx context.Context, c *config.Member) error {
 		if err != nil {
 			return err
 		}
-		return restore(snapshot, c)
+		return restore(snapshot, c, e.keepRevisions && snapshot == e.initSnapshot)
 	case snapshotErr == nil && e.snapshotDir != "" && !isMarkedStale(c):
 		c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
 			zap.String("path", e.snapshotDir))
@@ -161,7 +161,7 @@ func (e *Environment) newestSnapshot(existed bool) (string, error) {
 }
 
 // restore creates the data directory for a new cluster. Every member does the same.
-func restore(snapshot string, c *config.Member) error {
+func restore(snapshot string, c *config.Member, keepRevisions bool) error {
 	// A restore refuses an existing --wal-dir, which may be a mount point. If that holds no WAL,
 	// restore into the data directory: the member moves the WAL at its first start.
 	walDir := c.WALDir
@@ -171,6 +171,7 @@ func restore(snapshot string, c *config.Member) error {
 	result, err := offlinedir.RestoreBackup(offlinedir.RestoreOptions{
 		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: walDir,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs,
+		KeepRevisions: keepRevisions,
 	})
 	if err != nil {
 		return fmt.Errorf("restore snapshot %s: %w", snapshot, err)

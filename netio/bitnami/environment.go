@@ -38,6 +38,8 @@ type Environment struct {
 	// initSnapshot is a file from which a new cluster is restored. The newest snapshot in
 	// snapshotDir takes precedence. Both may be empty.
 	initSnapshot, snapshotDir string
+	// keepRevisions is set if initSnapshot is that of a migration, and lacks no write.
+	keepRevisions bool
 	// useImageDefaults is set if there is a root password or ALLOW_NONE_AUTHENTICATION. The chart's
 	// image requires one of the two.
 	useImageDefaults bool
@@ -52,7 +54,7 @@ type Environment struct {
 var supportedVariables = []string{
 	"ALLOW_NONE_AUTHENTICATION", "ETCD_ROOT_PASSWORD",
 	"ETCD_ON_K8S", "ETCD_CLUSTER_DOMAIN", "ETCD_START_FROM_SNAPSHOT", "ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR",
-	"ETCD_DISASTER_RECOVERY", "ETCD_SNAPSHOTS_DIR",
+	"ETCD_DISASTER_RECOVERY", "ETCD_SNAPSHOTS_DIR", "ETCD_INIT_SNAPSHOT_KEEP_REVISIONS",
 }
 
 // settingPrefix marks the variables that the image writes into etcd's configuration file:
@@ -63,6 +65,7 @@ const settingPrefix = "ETCD_CFG_"
 var fileVariables = []string{
 	"ALLOW_NONE_AUTHENTICATION", "ETCD_ROOT_PASSWORD", "ETCD_CLUSTER_DOMAIN", "ETCD_START_FROM_SNAPSHOT", "ETCD_DISASTER_RECOVERY", "ETCD_ON_K8S",
 	"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR", "ETCD_SNAPSHOTS_DIR", "ETCD_SNAPSHOT_HISTORY_LIMIT", "ETCD_PREUPGRADE_START_DELAY", "ETCD_EXTRA_AUTH_FLAGS",
+	"ETCD_INIT_SNAPSHOT_KEEP_REVISIONS",
 	"ETCD_NAME", "ETCD_LOG_LEVEL", "ETCD_LISTEN_CLIENT_URLS", "ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", "ETCD_INITIAL_ADVERTISE_PEER_URLS",
 	"ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE", "ETCD_INITIAL_CLUSTER_TOKEN",
 	"ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH", "ETCD_PEER_AUTO_TLS",
@@ -150,6 +153,7 @@ func Read(environ []string) (e *Environment, rest []string, err error) {
 				"ETCD_INIT_SNAPSHOT_FILENAME and ETCD_INIT_SNAPSHOTS_DIR", e.initSnapshot)
 		}
 	}
+	e.keepRevisions = isYes(values["ETCD_INIT_SNAPSHOT_KEEP_REVISIONS"])
 	if isYes(values["ETCD_DISASTER_RECOVERY"]) {
 		e.snapshotDir = valueOr(values["ETCD_SNAPSHOTS_DIR"], snapshotsDir)
 	}

@@ -16,6 +16,7 @@ var switches = []struct {
 	{"ETCD_DISASTER_RECOVERY", true, []string{"ETCD_SNAPSHOTS_DIR"}},
 	{"ETCD_START_FROM_SNAPSHOT", true,
 		[]string{"ETCD_INIT_SNAPSHOT_FILENAME", "ETCD_INIT_SNAPSHOTS_DIR"}},
+	{"ETCD_INIT_SNAPSHOT_KEEP_REVISIONS", false, nil},
 }
 
 // checkSwitches rejects a switch that is neither on nor off. A dependent variable without its

@@ -46,6 +46,9 @@ func TestVariables_FailClosed(t *testing.T) {
 		"ETCD_START_FROM_SNAPSHOT":    {"yes", []string{inDir, named}, []string{"", "y"}, restores},
 		"ETCD_INIT_SNAPSHOT_FILENAME": {"file", []string{start, inDir}, []string{""}, restores},
 		"ETCD_INIT_SNAPSHOTS_DIR":     {dir, []string{start, named}, []string{dir + "x"}, restores},
+
+		"ETCD_INIT_SNAPSHOT_KEEP_REVISIONS": {"yes", nil, []string{"yse"},
+			func(e *Environment) bool { return e.keepRevisions }},
 	}
 	refused := func(name string, environ ...string) {
 		t.Helper()

@@ -62,8 +62,8 @@ func (s *Start) forceNewCluster(c *core.Config, ports node.Ports) error {
 		s.Logger.Log(port.Warn, "--force-new-cluster has no effect: this member is new, or "+
 			"already the only member; remove the flag")
 	}
-	if result.HoldEnded {
-		s.Logger.Log(port.Warn, offline.HoldEndedWarning)
+	if result.CompactedAt != 0 {
+		s.Logger.Log(port.Warn, offline.HeldFormatWarning, "revision", result.CompactedAt)
 	}
 	if err := s.clearVerdict(); err != nil {
 		return err

@@ -80,8 +80,9 @@ func (s *Start) takeOver(refusal error) (err error) {
 	// The alarm may be in the WAL only, so it is not known before the state is built.
 	frozen := false
 	opts := etcd.Restoration
-	// Only a restore or a forced start loses writes. A replaced binary keeps the revisions.
-	opts.KeepRevisions = etcd.Bumped || !etcd.Restored && !s.ForceNewCluster
+	// Only a restore loses writes. A replaced binary is the sole member, and keeps the revisions
+	// even with --force-new-cluster, which etcd lets stay in the flags.
+	opts.KeepRevisions = etcd.Bumped || !etcd.Restored
 	opts.State = func(b offline.RestoreHooks) (*statemachine.Machine, error) {
 		state, err := etcd.State(b)
 		frozen = err == nil && state.Corrupt(0)

@@ -3,6 +3,7 @@ package core
 import (
 	"time"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -48,12 +49,37 @@ func StartRevision(now time.Time, known int64) (start int64, exact bool) {
 // ahead of the clock would share revisions with those that begin in the next 10,000 s.
 func GapAfter(now time.Time, last, known int64) logentry.Gap {
 	known = max(known, last)
-	clock, limit := revisionClock(now, known)
-	if known < clock && clock < limit {
+	if clock, usable := usableClock(now, known); usable {
 		return logentry.Gap{Last: last, Next: clock}
 	}
-	// The clock is wrong, or the data is ahead of it. While it runs, it still separates two
-	// clusters that continue the same data.
-	elapsed := (clock%RevisionMargin + RevisionMargin) % RevisionMargin
+	// While it runs, a wrong clock still separates two clusters that continue the same data. It
+	// counts in milliseconds here, as the decades of its error would otherwise give 15 digits.
+	origin := revisionEpoch
+	if now.Before(origin) {
+		origin = time.Unix(0, 0)
+	}
+	elapsed := max(0, now.Sub(origin).Milliseconds())
 	return logentry.Gap{Last: last, Next: known + RevisionMargin + elapsed}
+}
+
+// usableClock returns the revision clock, unless it is implausible, or the data is ahead of it.
+func usableClock(now time.Time, known int64) (clock int64, usable bool) {
+	clock, limit := revisionClock(now, known)
+	return clock, known < clock && clock < limit
+}
+
+// ChooseGap is GapAfter, and warns if that cannot rely on the clock. The logger may be nil.
+func ChooseGap(logger port.Logger, now time.Time, last, known int64) logentry.Gap {
+	known = max(known, last)
+	if _, usable := usableClock(now, known); !usable && logger != nil {
+		logger.Log(port.Warn, "the clock is wrong, or behind the data's revision, so the new "+
+			"cluster may reuse the revisions of another restore. If there was one, restart all "+
+			"clients", "clock", now.UTC().Format(time.RFC3339), "revision", known)
+	}
+	return GapAfter(now, last, known)
+}
+
+// ChooseGap returns the gap that is due in the member's state.
+func (e *Env) ChooseGap(now time.Time) logentry.Gap {
+	return ChooseGap(e.logger, now, e.Machine().Revision(), e.Machine().DueGap().Known)
 }

@@ -3,33 +3,55 @@ package core
 import (
 	"testing"
 	"time"
+
+	"github.com/detcd/detcd/node/port"
 )
+
+type warnings int
+
+func (w *warnings) Log(port.Level, string, ...any) { *w++ }
+func (*warnings) Muted() bool                      { return false }
 
 func TestGapAfter(t *testing.T) {
 	year := func(y int) time.Time { return time.Date(y, 1, 1, 0, 0, 0, 0, time.UTC) }
 	const oneYear, unixClock = 3_153_600_000_000, 1_798_761_600_000_000 // both at the start of 2027
-	const margin, ahead = RevisionMargin, oneYear + RevisionMargin
+	const margin, ahead, yearMs = RevisionMargin, oneYear + RevisionMargin, oneYear / 100
 	for name, c := range map[string]struct {
-		now                     time.Time
-		last, known, least, max int64
+		now               time.Time
+		last, known, want int64
+		wrong             bool
 	}{
-		"the clock":                    {year(2027), 5, 0, oneYear, oneYear},
-		"a restore just before":        {year(2027), oneYear - 100, 0, oneYear, oneYear},
-		"data ahead of the clock":      {year(2027), ahead, 0, ahead + margin, ahead + 2*margin},
-		"a backup ahead of the clock":  {year(2027), 5, ahead, ahead + margin, ahead + 2*margin},
-		"an unset clock":               {year(1970), 5, 0, 5 + margin, 5 + 2*margin},
-		"no clock":                     {time.Time{}, 5, 0, 5 + margin, 5 + 2*margin},
-		"a clock that gives 15 digits": {year(2058), 5, 0, 5 + margin, 5 + 2*margin},
-		"restored by the Unix time":    {year(2027), unixClock - 5, 0, unixClock, unixClock},
+		"the clock":                    {year(2027), 5, 0, oneYear, false},
+		"a restore just before":        {year(2027), oneYear - 100, 0, oneYear, false},
+		"restored by the Unix time":    {year(2027), unixClock - 5, 0, unixClock, false},
+		"data ahead of the clock":      {year(2027), ahead, 0, ahead + margin + yearMs, true},
+		"a backup ahead of the clock":  {year(2027), 5, ahead, ahead + margin + yearMs, true},
+		"an unset clock":               {year(1970), 5, 0, 5 + margin, true},
+		"a clock of 2001":              {year(2001), 5, 0, 5 + margin + 978_307_200_000, true},
+		"no clock":                     {time.Time{}, 5, 0, 5 + margin, true},
+		"a clock that gives 15 digits": {year(2058), 5, 0, 5 + margin + 1_009_843_200_000, true},
 	} {
-		g := GapAfter(c.now, c.last, c.known)
-		if g.Last != c.last || g.Next < c.least || g.Next > c.max {
-			t.Errorf("%s: the gap is %+v, want it to end in [%d, %d]", name, g, c.least, c.max)
+		var logged warnings
+		g := ChooseGap(&logged, c.now, c.last, c.known)
+		if g.Last != c.last || g.Next != c.want || (logged > 0) != c.wrong {
+			t.Errorf("%s: the gap is %+v with %d warnings, want it to end at %d",
+				name, g, logged, c.want)
 		}
-		// The first cluster has written for a second, at half the clock's rate.
-		next := GapAfter(c.now.Add(time.Second), c.last, c.known)
-		if !c.now.IsZero() && next.Next <= g.Next+50_000 {
-			t.Errorf("%s: two recoveries of the same data begin at %d and %d", name, g.Next, next.Next)
+		// The first cluster has written at half the clock's rate. Data that is ahead of the clock
+		// stays so here for two hours.
+		perSecond, longest := int64(50_000), 300*24*time.Hour
+		if c.wrong {
+			perSecond = 500
+		}
+		if max(c.last, c.known) == ahead {
+			longest = 2 * time.Hour
+		}
+		for d := time.Second; d < longest && !c.now.IsZero(); d *= 2 {
+			next := GapAfter(c.now.Add(d), c.last, c.known)
+			if next.Next <= g.Next+perSecond*int64(d/time.Second) {
+				t.Errorf("%s: recoveries that are %v apart begin at %d and %d",
+					name, d, g.Next, next.Next)
+			}
 		}
 	}
 }

@@ -41,17 +41,10 @@ type DataSummary struct {
 	Members                []logentry.MemberInfo
 	// Dropped lists the lost values that the new cluster omits; see NewClusterOptions.DropLost.
 	Dropped statemachine.Loss
-	// GapDue reports that the new cluster skips revisions when it starts. HoldEnded reports that
-	// this has raised a format version that was held for a rollback.
-	GapDue, HoldEnded bool
-}
-
-// HoldEndedWarning is shown for DataSummary.HoldEnded.
-const HoldEndedWarning = "the data format was held for a rollback, but skipping revisions has " +
-	"raised it. To return to the previous release, restore a snapshot file with its detcdutl"
-
-func holdsOlderFormat(m *statemachine.Machine) bool {
-	return m.Downgrade().Enabled && m.Format() < format.Gaps
+	// GapDue reports that the new cluster skips revisions when it starts.
+	GapDue bool
+	// CompactedAt is the new cluster's first revision if a held format has no gaps, or 0.
+	CompactedAt int64
 }
 
 // replayedMember is a member's WAL, and the state replayed from it.
@@ -151,9 +144,8 @@ func ForceNewCluster(
 		return remains, false, r.pendingWAL.Close()
 	}
 	_, restored := membership.BaseOf(r.recovered)
-	gap := r.forcedGap(restored, ports.WallClock)
+	gap := r.forcedGap(restored, ports)
 	remains.GapDue = gap != logentry.Gap{}
-	remains.HoldEnded = remains.GapDue && holdsOlderFormat(r.machine)
 	if len(changes) == 0 && !r.hasUncommittedConfChange(remains.Committed) && !hasBackups &&
 		!remains.GapDue {
 		// An earlier attempt may have crashed before it recorded the new history.
@@ -174,7 +166,17 @@ func ForceNewCluster(
 	if err != nil {
 		return remains, false, fmt.Errorf("open the WAL: %w", err)
 	}
-	batch := r.applyMemberChanges(uint64(config.ID), changes, gap)
+	var batch wal.Batch
+	if remains.GapDue && holdsOlderFormat(r.machine) {
+		remains.GapDue = false
+		remains.CompactedAt = gap.Next
+		batch, err = r.forceInHeldFormat(changes, gap.Next)
+		if err != nil {
+			return remains, false, errors.Join(err, log.Close())
+		}
+	} else {
+		batch = r.applyMemberChanges(uint64(config.ID), changes, gap)
+	}
 	markForcedNewCluster.Hit()
 	markUncommittedTailKept.HitIf(remains.Index > remains.Committed)
 	if err := writeAndCloseWAL(log, batch, ports.SnapshotDisk); err != nil {
@@ -185,17 +187,17 @@ func ForceNewCluster(
 
 // forcedGap returns the revisions that a forced start skips, if any. A shadow has its source's, and
 // for restored data that has never run, the restore has decided.
-func (r *replayedMember) forcedGap(restored bool, clock port.WallClock) logentry.Gap {
+func (r *replayedMember) forcedGap(restored bool, ports node.Ports) logentry.Gap {
 	due := r.machine.DueGap()
 	if r.config.KnownFormat < format.Gaps || r.machine.Following().Phase.Follows() ||
 		restored && !due.Due {
 		return logentry.Gap{}
 	}
 	var now time.Time
-	if clock != nil {
-		now = clock.Date()
+	if ports.WallClock != nil {
+		now = ports.WallClock.Date()
 	}
-	return core.GapAfter(now, r.machine.Revision(), due.Known)
+	return core.ChooseGap(ports.Logger, now, r.machine.Revision(), due.Known)
 }
 
 // beginHistory starts a new cluster history, because the other members may continue the old one.
@@ -405,14 +407,17 @@ func (r *DataSummary) writeNewCluster(config core.Config, state *replay, term, i
 		return err
 	}
 	machine := state.machine
+	if !opts.chosen() && holdsOlderFormat(machine) {
+		gap := core.ChooseGap(state.ports.Logger, opts.Now, machine.Revision(), opts.KnownRevision)
+		r.CompactedAt = gap.Next
+		opts.StartRevision = r.CompactedAt
+	}
 	skip, err := opts.skip(machine.Revision())
 	if err != nil {
 		return err
 	}
-	held := holdsOlderFormat(machine)
 	opts.ScheduleGap(machine) // first, as it may raise the format version
 	r.GapDue = machine.DueGap().Due
-	r.HoldEnded = held && r.GapDue
 	for i := range members[1:] { // the kept members restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}

@@ -3,12 +3,14 @@ package offline
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage"
 	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/node/storage/values"
@@ -220,13 +222,21 @@ func (r *replay) checkOrDropLost(drop bool) (dropped statemachine.Loss, err erro
 }
 
 // writeTo writes the state to the empty disks of a new member, copying its values to new files.
-func (r *replay) writeTo(config core.Config, to node.Ports, term, incarnation uint64) (err error) {
-	files, err := storage.OpenValues(config, to.SnapshotDisk)
+func (r *replay) writeTo(config core.Config, to node.Ports, term, incarnation uint64) error {
+	return r.copyTo(config, to.SnapshotDisk, func(content io.Reader, files *values.Files) error {
+		return writeInitialState(config, to, r.machine.Published(), content, files, term, incarnation)
+	})
+}
+
+// copyTo passes write a snapshot of the state. Reading it copies the values to new files on disk.
+func (r *replay) copyTo(
+	config core.Config, disk port.Disk, write func(io.Reader, *values.Files) error,
+) error {
+	files, err := storage.OpenValues(config, disk)
 	if err != nil {
 		return err
 	}
-	view := r.machine.Publish()
-	content := config.Limits.SnapshotOf(view)
+	content := config.Limits.SnapshotOf(r.machine.Publish())
 	content.CopyValues = func(kv, base []byte) (store.Extent, bool, error) {
 		small := len(kv) < config.Limits.SmallFrom // small values compress poorly
 		pieces, isDelta, err := files.Write([]values.Value{{KeyValue: kv, DeltaBase: base}}, small)
@@ -235,7 +245,7 @@ func (r *replay) writeTo(config core.Config, to node.Ports, term, incarnation ui
 		}
 		return pieces[0], isDelta[0], nil
 	}
-	err = writeInitialState(config, to, view, content, files, term, incarnation)
+	err = write(content, files)
 	return errors.Join(err, content.Close(), files.Close())
 }
 

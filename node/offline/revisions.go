@@ -2,6 +2,7 @@ package offline
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -19,6 +20,13 @@ type Revisions struct {
 	// StartRevision, unless 0, is the first revision, and all earlier ones are compacted. It must
 	// exceed the restored revision. With RevisionBump, the higher result applies instead.
 	StartRevision int64
+	// Now is the tool's time. It decides the first revision in a held format (heldformat.go).
+	Now time.Time
+}
+
+// chosen reports whether the operator has chosen the first revision.
+func (r Revisions) chosen() bool {
+	return r.KeepRevisions || r.RevisionBump != 0 || r.StartRevision != 0
 }
 
 // skip applies RevisionBump and StartRevision to a restored revision.
@@ -34,8 +42,7 @@ func (r Revisions) skip(restored int64) (int64, error) {
 // ScheduleGap makes a new cluster skip revisions when it starts, unless its first revision is
 // chosen otherwise.
 func (r Revisions) ScheduleGap(m *statemachine.Machine) {
-	chosen := r.KeepRevisions || r.RevisionBump != 0 || r.StartRevision != 0
-	if chosen || format.Newest < format.Gaps {
+	if r.chosen() || format.Newest < format.Gaps {
 		m.CancelGap()
 		return
 	}

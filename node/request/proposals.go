@@ -402,8 +402,8 @@ func (p *Proposals) encodeBatch(b *proposalBatch) {
 			requests[i] = b.Requests()[i].Payload.restoredRequest()
 		}
 		e = p.newProposal(o, b, requests)
-		if g := p.env.Machine().DueGap(); g.Due {
-			e.Gap = core.GapAfter(time.UnixMilli(e.UnixMs), p.env.Machine().Revision(), g.Known)
+		if p.env.Machine().DueGap().Due {
+			e.Gap = p.env.ChooseGap(time.UnixMilli(e.UnixMs))
 		}
 	}
 	b.Seal()

@@ -15,11 +15,20 @@ import (
 // besideEtcd runs a test on a single member of the server under test, and of stock etcd. The test
 // starts the member.
 func besideEtcd(t *testing.T, test func(t *testing.T, m *member, isEtcd bool)) {
-	t.Run("detcd", func(t *testing.T) { test(t, newCluster(t, 1).members[0], stockEtcd) })
+	clusterBesideEtcd(t, 1, func(t *testing.T, c *cluster, isEtcd bool) {
+		test(t, c.members[0], isEtcd)
+	})
+}
+
+// clusterBesideEtcd is besideEtcd for a cluster of n members.
+func clusterBesideEtcd(t *testing.T, n int, test func(t *testing.T, c *cluster, isEtcd bool)) {
+	t.Run("detcd", func(t *testing.T) { test(t, newCluster(t, n), stockEtcd) })
 	t.Run("etcd", func(t *testing.T) {
-		m := newCluster(t, 1).members[0]
-		m.runBuild(stockServer(t))
-		test(t, m, true)
+		c := newCluster(t, n)
+		for _, m := range c.members {
+			m.runBuild(stockServer(t))
+		}
+		test(t, c, true)
 	})
 }
 

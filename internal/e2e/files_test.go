@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk/disktest"
@@ -145,38 +148,65 @@ func TestSnapshotByteChanged_RefusesToStartAndLosesNothing(t *testing.T) {
 	equalMembers(t, c, acked)
 }
 
-// A bit flips in the last acknowledged write. A power loss has left neither a watermark that covers
-// it, nor a later record.
+// writeBeforePowerLoss starts a single member, and kills it after a write of the key "last". It
+// leaves neither a watermark that covers that write, nor a later record. It returns the earlier
+// writes, and where the value is in the WAL.
+func writeBeforePowerLoss(t *testing.T, c *cluster, isEtcd bool, value string) (
+	earlier map[string]string, path string, offset int64,
+) {
+	t.Helper()
+	m := c.members[0]
+	earlier = putSome(t, c.startAll(), "first", 1)
+	watermark := filepath.Join(m.dir, "member", "snapshot", wal.WatermarkName)
+	var before []byte
+	if !isEtcd {
+		before = must[[]byte](t)(os.ReadFile(watermark))
+	}
+	put(t, newClient(t, m), "last", value)
+	m.kill()
+	if !isEtcd {
+		noError(t, os.WriteFile(watermark, before, 0o600))
+	}
+	path, offset = find(t, filepath.Join(m.dir, "member", "wal"), value)
+	return earlier, path, offset
+}
+
+// A bit flips in the last acknowledged write.
 func TestWALLastWriteChanged_RefusesToStart(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	c := startCluster(t, 1)
-	m := c.members[0]
-	acked := putSome(t, c, "first", 1)
-	watermark := filepath.Join(m.dir, "member", "snapshot", wal.WatermarkName)
-	before, err := os.ReadFile(watermark)
-	if err != nil && !stockEtcd {
-		t.Fatal(err)
-	}
-	acked["last"] = "the last acknowledged write"
-	put(t, newClient(t, m), "last", acked["last"])
-	m.kill()
-	path, offset := find(t, filepath.Join(m.dir, "member", "wal"), acked["last"])
-	if !stockEtcd {
-		if err := os.WriteFile(watermark, before, 0o600); err != nil {
-			t.Fatal(err)
+	clusterBesideEtcd(t, 1, func(t *testing.T, c *cluster, isEtcd bool) {
+		const value = "the last acknowledged write"
+		acked, path, offset := writeBeforePowerLoss(t, c, isEtcd, value)
+		acked["last"] = value
+		flip(t, path, offset)
+		if isEtcd {
+			refuses(t, c.members[0], "crc mismatch")
+		} else {
+			refuses(t, c.members[0], regexp.QuoteMeta(filepath.Base(path)), "(?i)corrupt")
 		}
-	}
-	flip(t, path, offset)
-	if stockEtcd {
-		refuses(t, m)
-	} else {
-		refuses(t, m, regexp.QuoteMeta(filepath.Base(path)), "(?i)corrupt")
-	}
-	flip(t, path, offset)
-	m.start()
-	m.awaitServing()
-	equalMembers(t, c, acked)
+		flip(t, path, offset)
+		equalMembers(t, c.startAll(), acked)
+	})
+}
+
+// The honest user nearest to that refusal: the power fails while the last write reaches the disk.
+func TestWALLastWriteTorn_StartsWithoutIt(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	const sector = 512
+	clusterBesideEtcd(t, 1, func(t *testing.T, c *cluster, isEtcd bool) {
+		acked, path, offset := writeBeforePowerLoss(t, c, isEtcd, strings.Repeat("torn", 250))
+		f := must[*os.File](t)(os.OpenFile(path, os.O_WRONLY, 0))
+		_, err := f.WriteAt(make([]byte, 8*sector), (offset/sector+1)*sector)
+		noError(t, errors.Join(err, f.Close()))
+		maps.Copy(acked, putSome(t, c.startAll(), "after", 3))
+		equalMembers(t, c, acked)
+		last := must[*clientv3.GetResponse](t)(newClient(t, c.members...).Get(t.Context(), "last"))
+		if last.Count != 0 {
+			t.Errorf("the torn write has left %v", last.Kvs)
+		}
+	})
 }
 
 func TestWALTornTail_StartsWithAllThatWasAcknowledged(t *testing.T) {

@@ -21,7 +21,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/node/offline"
 )
 
 // writeLost makes writes that the new cluster will lack, and returns the last one's revision.
@@ -83,6 +85,12 @@ func loseAfterSnapshot(t *testing.T) (c *cluster, file string, seen int64) {
 func loseQuorum(t *testing.T) (left *cluster, seen int64) {
 	t.Helper()
 	c := beginWithFirst(t, 3)
+	return c, leaveSurvivor(t, c)
+}
+
+// leaveSurvivor is loseQuorum for a running cluster.
+func leaveSurvivor(t *testing.T, c *cluster) (seen int64) {
+	t.Helper()
 	survivor := c.members[0]
 	// A member applies a membership change only once its WAL has it.
 	id := must[*clientv3.StatusResponse](t)(survivor.status()).Header.MemberId
@@ -94,7 +102,7 @@ func loseQuorum(t *testing.T) (left *cluster, seen int64) {
 	seen = writeLost(t, c)
 	c.kill()
 	c.members = []*member{survivor}
-	return c, seen
+	return seen
 }
 
 // rewinds are the ways to a new cluster that lacks writes, with default flags. Each returns that
@@ -272,13 +280,149 @@ func TestGap_KeepRevisionsContinuesAsStockEtcd(t *testing.T) {
 	c.restored(file, login{}, "--keep-revisions")
 	runs(t, stockUtl(t), append([]string{"snapshot", "restore", file},
 		stock.identity(stock.members[0])...)...)
-	for _, m := range []*member{c.members[0], stock.startAll().members[0]} {
-		client := newClient(t, m)
-		revision := put(t, client, "first", "changed")
-		r := <-client.Watch(t.Context(), "first", clientv3.WithRev(3))
-		if revision != 3 || len(r.Events) != 1 {
-			t.Errorf("a write has revision %d, and a watch gets %v: %v", revision, r.Events, r.Err())
+	wantNoGap(t, c.members[0])
+	wantNoGap(t, stock.startAll().members[0])
+}
+
+// The honest user nearest to a gap: the snapshot has every write, and a cache keeps running. Its
+// watch continues on etcd. On detcd it ends as compacted, and the cache reloads.
+func TestGap_ACacheRunsThroughACompleteRestore(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	clusterBesideEtcd(t, 1, func(t *testing.T, c *cluster, isEtcd bool) {
+		m, utl := c.members[0], stockUtl(t)
+		if !isEtcd {
+			utl = ownUtl(t)
 		}
+		want := putSome(t, c.startAll(), "app/early", 3)
+		client := newClient(t, m)
+		cache := map[string]string{}
+		loads := 0
+		load := func() clientv3.WatchChan {
+			loads++
+			r := must[*clientv3.GetResponse](t)(client.Get(t.Context(), "app/", clientv3.WithPrefix()))
+			for _, kv := range r.Kvs {
+				cache[string(kv.Key)] = string(kv.Value)
+			}
+			return client.Watch(t.Context(), "app/", clientv3.WithPrefix(),
+				clientv3.WithRev(r.Header.Revision+1))
+		}
+		watch := load()
+		file := savedAt(t, m)
+		c.loseAll()
+		runs(t, utl, append([]string{"snapshot", "restore", file}, c.identity(m)...)...)
+		maps.Copy(want, putSome(t, c.startAll(), "app/late", 3))
+		for !maps.Equal(cache, want) {
+			r, open := <-watch
+			if errors.Is(r.Err(), rpctypes.ErrCompacted) {
+				watch = load()
+			} else if !open || r.Err() != nil {
+				t.Fatalf("the watch ends with %v", r.Err())
+			}
+			for _, e := range r.Events {
+				cache[string(e.Kv.Key)] = string(e.Kv.Value)
+			}
+		}
+		if (loads == 1) != isEtcd || loads > 2 {
+			t.Errorf("the cache was loaded %d times", loads)
+		}
+	})
+}
+
+// wantNoGap checks a member whose data was written by beginWithFirst.
+func wantNoGap(t *testing.T, m *member) {
+	t.Helper()
+	client := newClient(t, m)
+	revision := put(t, client, "first", "changed")
+	r := <-client.Watch(t.Context(), "first", clientv3.WithRev(3))
+	if revision != 3 || len(r.Events) != 1 {
+		t.Errorf("a write has revision %d, and a watch gets %v: %v", revision, r.Events, r.Err())
+	}
+}
+
+// The flag has stayed in etcd's settings since some recovery.
+func TestGap_NoneForAReplacedBinaryWithALeftoverFlag(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := newSource(t, 1).startAll()
+	m := c.members[0]
+	put(t, newClient(t, m), "first", "kept")
+	m.flags = append(m.flags, "--force-new-cluster")
+	m.change(stockServer(t))
+	m.change(serverBinary)
+	m.change(serverBinary)
+	wantNoGap(t, m)
+}
+
+// The variable stays set after the migration, and does not apply to a disaster recovery.
+func TestGap_NoneForAMigrationByTheChart(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	source := newSource(t, 1).startAll()
+	put(t, newClient(t, source.members...), "first", "kept")
+	file, snapshots := savedAt(t, source.members[0]), t.TempDir()
+	c := newCluster(t, 1)
+	m := c.members[0]
+	m.command = bucketUser{env: []string{
+		"ETCD_START_FROM_SNAPSHOT=yes", "ETCD_INIT_SNAPSHOT_KEEP_REVISIONS=yes",
+		"ETCD_INIT_SNAPSHOTS_DIR=" + filepath.Dir(file),
+		"ETCD_INIT_SNAPSHOT_FILENAME=" + filepath.Base(file),
+		"ETCD_DISASTER_RECOVERY=yes", "ETCD_SNAPSHOTS_DIR=" + snapshots}}.command
+	c.startAll()
+	wantNoGap(t, m)
+	noError(t, os.Rename(savedAt(t, m), filepath.Join(snapshots, "db-1")))
+	seen := writeLost(t, c)
+	c.loseAll()
+	wantReload(t, c.startAll(), seen)
+}
+
+// Quorum is lost during an upgrade. The new cluster reuses no revision, and can still roll back.
+func TestGap_KeepsAHeldFormat(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	ownFiles(t)
+	for _, forced := range []bool{true, false} {
+		t.Run(fmt.Sprint("forced: ", forced), func(t *testing.T) {
+			old := os.Getenv("DETCD_E2E_PREVIOUS")
+			if old == "" {
+				old = processtest.OldFormat.Binary(t, "detcd")
+			}
+			c := newCluster(t, 3)
+			for _, m := range c.members {
+				m.runBuild(old)
+			}
+			want := map[string]string{"first": "kept", "large": strings.Repeat("in a file ", 1000)}
+			client := newClient(t, c.startAll().members...)
+			put(t, client, "first", want["first"])
+			put(t, client, "large", want["large"])
+			asUser(t, etcdctlBinary, "", c.members, "success", "downgrade", "enable", "3.6")
+			for _, m := range c.members {
+				m.change(serverBinary)
+			}
+			seen := leaveSurvivor(t, c)
+			m := c.members[0]
+			if forced {
+				m.flags = append(m.flags, "--force-new-cluster")
+				c.startAll()
+				awaitLine(t, m, offline.HeldFormatWarning)
+			} else {
+				out := runs(t, ownUtl(t), "recover", "--data-dir", m.dir)
+				if !strings.Contains(out, offline.HeldFormatWarning) {
+					t.Errorf("recover prints:\n%s", out)
+				}
+				c.startAll()
+			}
+			wantReload(t, c, seen)
+			added, _ := c.addMember(m, false)
+			added.start()
+			c.awaitServing()
+			equalMembers(t, c, want)
+			for _, m := range c.members {
+				m.change(old)
+			}
+			maps.Copy(want, putSome(t, c, "rolled back", 3))
+			equalMembers(t, c, want)
+		})
 	}
 }
 

@@ -119,3 +119,44 @@ func TestUpgrade_RetiresTheSharedTokenKey(t *testing.T) {
 		wantToken(t, m, token, "app/1", "ok")
 	}
 }
+
+// The honest user nearest to a retired key: a program stays logged in while its server is upgraded.
+// It logs in again wherever its token is refused, as on etcd after a restart.
+func TestUpgrade_KeepsALoggedInProgramWorking(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	besideEtcd(t, func(t *testing.T, m *member, isEtcd bool) {
+		before, after := stockServer(t), stockServer(t)
+		if !isEtcd {
+			before, after = processtest.OldFormat.Binary(t, "detcd"), serverBinary
+		}
+		m.flags = append(m.flags, "--bcrypt-cost=4")
+		m.runBuild(before)
+		m.start()
+		m.awaitServing()
+		enableAuth(t, newClient(t, m), "word")
+		m.login, m.connection = login{"alice", "word"}, nil
+		client := newClient(t, m)
+		m.login = login{"root", "root-word"}
+		watch := client.Watch(t.Context(), "app/k", clientv3.WithRev(put(t, client, "app/k", "1")))
+		lease := must[*clientv3.LeaseGrantResponse](t)(client.Grant(t.Context(), 3600)).ID
+		wantEvent := func(value string) {
+			t.Helper()
+			r, open := <-watch
+			for open && r.Err() == nil && len(r.Events) == 0 { // progress
+				r, open = <-watch
+			}
+			if len(r.Events) != 1 || string(r.Events[0].Kv.Value) != value {
+				t.Fatalf("the watch gets %v, want the value %s: %v", r.Events, value, r.Err())
+			}
+		}
+		wantEvent("1")
+		m.change(after)
+		if !isEtcd {
+			m.awaitRaised()
+		}
+		put(t, client, "app/k", "2")
+		wantEvent("2")
+		noError(t, errorOf(client.KeepAliveOnce(t.Context(), lease)))
+	})
+}

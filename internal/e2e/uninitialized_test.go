@@ -129,14 +129,17 @@ func TestOldCopy_EndsTheMemberWithWords(t *testing.T) {
 func TestLateMember_JoinsAndIsWorthAsMuchAsTheOthers(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	c := newCluster(t, 3)
+	clusterBesideEtcd(t, 3, startOneLate)
+}
+
+func startOneLate(t *testing.T, c *cluster, isEtcd bool) {
 	early, late := c.members[:2], c.members[2]
 	probes := "http://" + freeAddress(t)
 	early[0].flags = append(early[0].flags, "--listen-metrics-urls", probes)
 	for _, m := range early {
 		m.start()
 	}
-	if stockEtcd {
+	if isEtcd {
 		early[0].awaitServing()
 	} else {
 		const awaited, wayOut = "waiting for m2", "#if-an-initial-member-is-missing"

@@ -64,14 +64,11 @@ func TestVolumeSnapshot_LosesNoWriteIfItsHolderResponds(t *testing.T) {
 func TestPowerLoss_TwoOfThreeResume(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	c := startCluster(t, 3)
-	acked := putSome(t, c, "before", 5)
-	lost := c.leader()
-	c.kill()
-	c.members = c.others(lost)
-	for _, m := range c.members {
-		m.start()
-	}
-	c.awaitServing()
-	equalMembers(t, c, acked)
+	clusterBesideEtcd(t, 3, func(t *testing.T, c *cluster, _ bool) {
+		acked := putSome(t, c.startAll(), "before", 5)
+		lost := c.leader()
+		c.kill()
+		c.members = c.others(lost)
+		equalMembers(t, c.startAll(), acked)
+	})
 }

@@ -43,7 +43,7 @@ func (m *Machine) Rebase(index, term uint64) {
 
 // ResetClusterIdentity drops the rest of the old cluster's identity, for a new cluster with none of
 // its members: alarms, cluster version, downgrade and shadow state. It also drops the secret
-// that signed its tokens.
+// that signed its tokens, and expires them, as the key of JWTs outlives the cluster.
 func (m *Machine) ResetClusterIdentity() {
 	for _, a := range m.alarms.Rows() {
 		m.alarms.Delete(a)
@@ -54,6 +54,7 @@ func (m *Machine) ResetClusterIdentity() {
 	m.following = Following{}
 	if m.auth.enabled {
 		m.setTokenKey([]byte(RestoredTokenKey))
+		m.auth.minRevision = m.bumpAuthRevision()
 	}
 	m.clusterVersion = ""
 	m.downgrade = Downgrade{}

@@ -318,7 +318,8 @@ func (s *instance) openAPIServer(identity boot.Identity, lines *logging.Lines) (
 	limits.StrictReconfig = c.StrictReconfig
 	limits.QuotaBytes = quotaBytes(c)
 	s.signingKey = secrets.NewSigningKey()
-	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster, s.signingKey)
+	tokens, err := secrets.NewTokens(c.AuthToken, c.AuthTokenTTL, identity.Cluster, s.signingKey,
+		func() uint64 { return s.driver.Status().HistoryID })
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ var ErrBootstrapConflict = errors.New("multiple discovery or bootstrap flags are
 // Validate checks the range of each setting, for the flags and for package embed alike. Its errors
 // name flags, in etcd's words where etcd has the check. Start includes it.
 func Validate(c *config.Member) error {
-	_, tokenErr := secrets.NewTokens(c.AuthToken, 0, 0, secrets.NewSigningKey())
+	_, tokenErr := secrets.NewTokens(c.AuthToken, 0, 0, secrets.NewSigningKey(), nil)
 	return cmp.Or(validateURLs(c), validateDiscovery(&c.Discovery), validateTimeouts(c),
 		validateValues(c), requestlog.Check(c), tokenErr,
 		tls.CheckVersions(&c.ClientTLS), tls.CheckVersions(&c.PeerTLS))

@@ -37,9 +37,9 @@ func NewSigningKey() token.Key {
 
 // NewTokens parses --auth-token: "simple", or "jwt," followed by key=value pairs: pub-key and
 // priv-key (paths), sign-method, ttl. It reads the key files. Errors include the syntax.
-// key signs simple tokens.
+// key signs simple tokens, and history is token.JWTOptions.History.
 func NewTokens(
-	text string, ttl time.Duration, cluster uint64, key token.Key,
+	text string, ttl time.Duration, cluster uint64, key token.Key, history func() uint64,
 ) (_ call.Tokens, err error) {
 	defer func() {
 		if err != nil {
@@ -54,7 +54,7 @@ func NewTokens(
 	default:
 		return nil, ErrAuthOptions
 	}
-	o := token.JWTOptions{TTL: jwtTTL}
+	o := token.JWTOptions{TTL: jwtTTL, History: history}
 	for pair := range strings.SplitSeq(rest, ",") {
 		key, value, ok := strings.Cut(pair, "=")
 		var err error

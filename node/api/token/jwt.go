@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
@@ -23,12 +24,14 @@ import (
 //	revision  the auth revision at issue; a later password change invalidates the token
 //	exp       the expiry in Unix seconds; if it is missing or 0, the token does not expire
 //	index     the applied index at issue; third-party tokens lack it
+//	history   the issuer's cluster history, in hexadecimal; third-party tokens lack it
 type JWT struct {
 	method             jwt.SigningMethod
 	signKey, verifyKey any // signKey is nil if this member only verifies tokens
 	ttl                time.Duration
 	now                func() time.Time
 	parser             *jwt.Parser
+	history            func() uint64
 }
 
 var _ call.Tokens = (*JWT)(nil)
@@ -42,6 +45,9 @@ type JWTOptions struct {
 	Public, Private []byte
 	// TTL is a token's lifetime.
 	TTL time.Duration
+	// History, unless nil, returns node.Status.HistoryID. A restored cluster keeps the keys, and
+	// reuses indexes and auth revisions, so only this tells the tokens of a lost history.
+	History func() uint64
 }
 
 // errVerifyOnly is etcd's error for a login at a member that cannot sign tokens.
@@ -52,7 +58,7 @@ var ErrNoKey = errors.New("auth: missing key data")
 
 // NewJWT parses the keys. Its errors name the invalid one.
 func NewJWT(o JWTOptions, now func() time.Time) (*JWT, error) {
-	j := &JWT{method: jwt.GetSigningMethod(o.Method), ttl: o.TTL, now: now}
+	j := &JWT{method: jwt.GetSigningMethod(o.Method), ttl: o.TTL, now: now, history: o.History}
 	if j.method == nil || j.method == jwt.SigningMethodNone {
 		return nil, fmt.Errorf("auth: unknown sign-method %q for tokens", o.Method)
 	}
@@ -116,13 +122,20 @@ func (j *JWT) Issue(v *statemachine.View, user string) (string, error) {
 	}
 	index, _ := v.Applied()
 	_, revision := v.Auth()
-	return jwt.NewWithClaims(j.method, jwt.MapClaims{
+	claims := jwt.MapClaims{
 		"username": user, "revision": revision, "index": index, "exp": j.now().Add(j.ttl).Unix(),
-	}).SignedString(j.signKey)
+	}
+	if j.history != nil {
+		claims["history"] = j.historyClaim()
+	}
+	return jwt.NewWithClaims(j.method, claims).SignedString(j.signKey)
 }
 
 // UsesSharedKey implements call.Tokens.
 func (*JWT) UsesSharedKey(*statemachine.View) bool { return false }
+
+// historyClaim is a string, as JSON numbers are inexact beyond 2^53.
+func (j *JWT) historyClaim() string { return strconv.FormatUint(j.history(), 16) }
 
 // Read implements call.Tokens.
 func (j *JWT) Read(v *statemachine.View, text string) (logentry.Caller, error) {
@@ -138,11 +151,14 @@ func (j *JWT) Read(v *statemachine.View, text string) (logentry.Caller, error) {
 		return invalidTokenResult(authEnabled)
 	}
 	applied, _ := v.Applied()
+	history, hasHistory := claims["history"].(string)
 	switch {
 	case index > applied, revision > authRevision:
 		return logentry.Caller{}, call.ErrBehind
 	case !authEnabled:
 		return logentry.Caller{}, nil
+	case hasHistory && j.history != nil && history != j.historyClaim():
+		return logentry.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 	}
 	return logentry.Caller{User: user, AuthRevision: revision}, nil
 }

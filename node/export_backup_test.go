@@ -82,3 +82,10 @@ func (s *testMember) KeepsBackups(keep, interval time.Duration) {
 	s.member.env.Config().BackupKeep = keep
 	s.member.env.Config().Limits.FullBackupInterval = interval
 }
+
+// FlipUnwritten flips a bit in the newest large value, which is not in a file yet.
+func (s *testMember) FlipUnwritten() {
+	values := s.member.machine.Unwritten(0, 1<<30)
+	kv := values[len(values)-1].KeyValue
+	kv[len(kv)/2] ^= 1
+}

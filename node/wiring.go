@@ -249,7 +249,8 @@ func (m *Member) wireServices(env *core.Env) {
 	m.autoCompactor = quota.NewAutoCompactor(env, m.proposals)
 
 	hooks := backup.Hooks{MustUnpin: m.mustUnpin, StoredReader: m.storage.Transfers().StoredReader,
-		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published}
+		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published,
+		FirstOpenFile: m.storage.Transfers().FirstOpenFile, ScrubbedBelow: m.valueRepair.ScrubbedBelow}
 	m.uploader = backup.New(env, &m.layers.backup, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)

@@ -31,10 +31,10 @@ func (v *View) ValueAt(key []byte, rev store.Revision) ([]byte, error) {
 	return v.store.Whole(ver)
 }
 
-// FileOnlyBytes returns the size in bytes of a version's key-value if it is only in a file, or else
-// 0.
+// FileOnlyBytes returns the size in bytes of a version's key-value, or 0 if an intact one is in
+// memory.
 func (m *Machine) FileOnlyBytes(key []byte, rev store.Revision) int {
-	if v := m.keys.VersionAt(key, rev); v != nil && !m.store.InMemory(v) {
+	if v := m.keys.VersionAt(key, rev); v != nil && !m.store.IntactInMemory(v) {
 		return v.Size()
 	}
 	return 0
@@ -43,7 +43,7 @@ func (m *Machine) FileOnlyBytes(key []byte, rev store.Revision) int {
 // RepairValue repairs a corrupt value with a copy. It returns false if the copy does not match.
 func (m *Machine) RepairValue(key []byte, rev store.Revision, kv []byte) bool {
 	v := m.keys.VersionAt(key, rev)
-	if v == nil || m.store.InMemory(v) {
+	if v == nil || m.store.IntactInMemory(v) {
 		return true // no repair is needed any more
 	}
 	return m.store.RepairValue(v, kv)

@@ -75,6 +75,9 @@ type SnapshotReader struct {
 	CopyValues func(kv, base []byte) (to store.Extent, isDelta bool, err error)
 	// ReadStored, if not nil, returns a piece's stored form, which the snapshot then contains.
 	ReadStored func(store.Extent) ([]byte, error)
+	// VerifyFrom, if not 0, is for a stream that nobody decodes before it is needed. External values
+	// are then verified, except for the stored forms in value files with lower numbers.
+	VerifyFrom uint32
 
 	view    *View
 	walked  int64 // the size of the versions so far
@@ -207,7 +210,7 @@ func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 		return body
 	}
 	if s.ReadStored != nil {
-		if body, ok := st.AppendStored(body, c, rev, s.ReadStored); ok {
+		if body, ok := st.AppendStored(body, c, rev, s.ReadStored, s.VerifyFrom); ok {
 			body[0] += storedKindOffset
 			return body
 		}
@@ -220,7 +223,11 @@ func (s *SnapshotReader) appendChange(body []byte, c store.Change) []byte {
 		}
 	}
 	var kv []byte
-	kv, s.err = st.WholeOf(c)
+	if s.VerifyFrom != 0 {
+		kv, s.err = st.VerifiedWholeOf(c)
+	} else {
+		kv, s.err = st.WholeOf(c)
+	}
 	return append(body, kv...)
 }
 

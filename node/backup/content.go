@@ -77,6 +77,8 @@ type stateContent struct {
 	object archive.Object
 	// compacted is the compaction revision of the view.
 	compacted int64
+	// verifiesBelow is fullBackupUploader.verifiedBelow once the upload has succeeded, or 0.
+	verifiesBelow uint32
 
 	// access guards the fields below.
 	access   atomic.Uint32

@@ -25,7 +25,12 @@ type fullBackupUploader struct {
 	mustUnpin func(compacted int64) bool
 	// storedReader is Hooks.StoredReader.
 	storedReader func() func(store.Extent) ([]byte, error)
+	// firstOpenFile and scrubbedBelow are those of Hooks.
+	firstOpenFile, scrubbedBelow func() uint32
 
+	// verifiedBelow is the first value file that no full backup of this process has verified
+	// completely. Pieces never change, so in earlier files their frames show any new damage.
+	verifiedBelow uint32
 	// busy is set while the lane has a job, or is reserved for one.
 	busy bool
 	// pinned is the pinned state, or nil.
@@ -73,8 +78,10 @@ func (u *fullBackupUploader) pin(kind archive.Kind, view *statemachine.View, poi
 	u.busy = true
 	u.pinned = newStateContent(o, view, &u.env.Config().Limits)
 	if kind == archive.FullBackup && view.Format() >= format.OwnedSeries {
-		// A value that fails its frame's checksum is read in full, which repairs it.
+		// A damaged value is read in full. That fails the upload, and starts its repair.
 		u.pinned.snapshot.ReadStored = u.storedReader()
+		u.pinned.snapshot.VerifyFrom = max(1, u.verifiedBelow, u.scrubbedBelow())
+		u.pinned.verifiesBelow = u.firstOpenFile()
 	}
 }
 
@@ -118,6 +125,7 @@ func (u *fullBackupUploader) upload(r *run) {
 		r.unconfirmed = o
 		switch {
 		case err == nil:
+			u.verifiedBelow = max(u.verifiedBelow, content.verifiesBelow)
 			u.confirm(r, o)
 		case o.Kind == archive.Etcd:
 			r.report(u.env, taskEtcd, err)

@@ -97,6 +97,10 @@ type Hooks struct {
 	Published func() bool
 	// StoredReader returns a statemachine.SnapshotReader.ReadStored for one full backup.
 	StoredReader func() func(store.Extent) ([]byte, error)
+	// FirstOpenFile returns the number below which the value files get no further values.
+	FirstOpenFile func() uint32
+	// ScrubbedBelow returns the number below which the scrubber has verified the value files.
+	ScrubbedBelow func() uint32
 }
 
 // Uploader is the continuous backup task. The leader uploads. The other members retain the entries
@@ -154,7 +158,8 @@ func New(
 		published:   hooks.Published,
 		propose:     p.ProposeBackupNote,
 		fullBackups: fullBackupUploader{env: env, ports: ports, mustUnpin: hooks.MustUnpin,
-			storedReader: hooks.StoredReader},
+			storedReader: hooks.StoredReader, firstOpenFile: hooks.FirstOpenFile,
+			scrubbedBelow: hooks.ScrubbedBelow},
 	}
 }
 

@@ -153,6 +153,9 @@ func NewValueRepair(
 // ScrubTask returns the task that reads all values to find damage.
 func (r *ValueRepair) ScrubTask() core.Task { return r.scrubber }
 
+// ScrubbedBelow returns the number below which all values in files have been verified.
+func (r *ValueRepair) ScrubbedBelow() uint32 { return r.scrubber.verifiedBelow }
+
 // Outstanding counts the damaged values, and those that were requested from the peers in vain.
 func (r *ValueRepair) Outstanding() (damaged, lost int) {
 	for _, d := range r.tracked {

@@ -34,6 +34,9 @@ type valueScrubber struct {
 	slot    uint32
 	fast    bool // this is a fast pass
 	reading bool // a read is on the lane
+	// verifies is the first file that this pass does not cover, or 0 once it has met damage.
+	// verifiedBelow is that of the last complete pass without damage.
+	verifies, verifiedBelow uint32
 }
 
 var markFastScrub = mark.Rare("a damaged value starts a fast scrub of all values")
@@ -85,14 +88,17 @@ func (s *valueScrubber) readNext() {
 	if s.fast {
 		bytes = fastScrubFactor * int64(s.env.Config().Limits.ScrubBytes)
 	}
+	if slot == 0 {
+		s.verifies = s.storage.Transfers().FirstOpenFile()
+	}
 	var rescued []string
-	var err error
+	var err, damage error
 	s.reading = true
 	s.ports.ScrubLane.Run(func() {
 		if slot == 0 {
 			rescued, err = files.Rescue()
 		}
-		slot, _ = view.CheckValues(slot, bytes) // errors reach ValueRepair.ReportDamage
+		slot, damage = view.CheckValues(slot, bytes) // it also reaches ValueRepair.ReportDamage
 	}, func() {
 		view.Release()
 		for _, file := range rescued {
@@ -105,8 +111,12 @@ func (s *valueScrubber) readNext() {
 		}
 		s.reading = false
 		s.slot = slot
+		if damage != nil {
+			s.verifies = 0
+		}
 		switch {
 		case slot == 0:
+			s.verifiedBelow = max(s.verifiedBelow, s.verifies)
 			s.fast = false
 			s.nextAt = s.env.Now().Add(s.env.Config().ScrubInterval)
 		case !s.fast:

@@ -145,6 +145,17 @@ func (t *Transfers) StoredReader() func(store.Extent) ([]byte, error) {
 	return t.values.files.StoredReader(fitInCache)
 }
 
+// FirstOpenFile returns the number of the first value file that may get more values, or have some
+// that the state does not know yet.
+func (t *Transfers) FirstOpenFile() uint32 {
+	for _, f := range t.values.files.List() {
+		if t.values.mayAppendTo(f.Number) || t.mayAppendTo(f.Number) {
+			return f.Number
+		}
+	}
+	return t.values.newest()
+}
+
 // countedSnapshot counts the reads of stored forms, so that the sender can bound its jobs by them.
 type countedSnapshot struct {
 	*statemachine.SnapshotReader

@@ -47,7 +47,17 @@ func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
 	return nil
 }
 
-// RepairValue repairs a version that is not InMemory with a copy of its key-value. It returns false
+// IntactInMemory reports whether a version is InMemory, and not known to be damaged there.
+func (s *Store) IntactInMemory(v *Version) bool {
+	handle := v.handle()
+	if handle == nil {
+		return true
+	}
+	kv := s.external.slot(handle.slot).resident()
+	return kv != nil && crc32.Checksum(kv, castagnoli) == handle.crc
+}
+
+// RepairValue repairs an external version with a copy of its key-value. It returns false
 // if kv's size or checksum differs.
 func (s *Store) RepairValue(v *Version, kv []byte) bool {
 	handle := v.handle()

@@ -36,9 +36,10 @@ const maxStoredBytes = 1 << 30
 
 // AppendStored appends a change with the stored form of its value, which read returns. rev is the
 // snapshot's revision. If it reports false, the caller uses WholeOf, which also handles a piece
-// that has moved or is damaged.
+// that has moved or is damaged. Unless verifyFrom is 0, a piece in that file or a later one must
+// decode to its value: read checks only the frame, which may have been built around damaged bytes.
 func (s *Store) AppendStored(
-	b []byte, c Change, rev int64, read func(Extent) ([]byte, error),
+	b []byte, c Change, rev int64, read func(Extent) ([]byte, error), verifyFrom uint32,
 ) (_ []byte, ok bool) {
 	if c.handle == nil {
 		return b, false
@@ -49,7 +50,7 @@ func (s *Store) AppendStored(
 		return b, false
 	}
 	stored, err := read(loc.extent)
-	if err != nil {
+	if err != nil || verifyFrom != 0 && loc.extent.File >= verifyFrom && !s.holds(loc, c.handle) {
 		return b, false
 	}
 	b = binary.AppendUvarint(b, uint64(c.handle.size))
@@ -60,6 +61,28 @@ func (s *Store) AppendStored(
 		b = append(b, c.KV...)
 	}
 	return b, true
+}
+
+// holds reports whether a piece decodes to a handle's key-value. WholeOf would read another piece
+// if this one has just been repaired.
+func (s *Store) holds(loc *valueLocation, handle *valueHandle) bool {
+	kv, err := s.external.Files.ReadExtent(loc.extent, int(loc.size), func() ([]byte, error) {
+		if loc.baseSlot == 0 {
+			return nil, errValueMismatch
+		}
+		return s.external.read(loc.baseSlot)
+	})
+	return err == nil && crc32.Checksum(kv, castagnoli) == handle.crc
+}
+
+// VerifiedWholeOf is like WholeOf, but also verifies an external value that is still in memory.
+func (s *Store) VerifiedWholeOf(c Change) ([]byte, error) {
+	kv, err := s.WholeOf(c)
+	if err != nil || c.handle == nil || crc32.Checksum(kv, castagnoli) == c.handle.crc {
+		return kv, err
+	}
+	fields := ReadKeyValue(c.KV)
+	return nil, s.reportUnreadable(fields.Key, Revision{fields.Mod, int64(c.Sub)}, ErrStoredValue)
 }
 
 // StoredIntake adds stored forms to a store that is being restored.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/statemachine/format"
 )
@@ -319,4 +320,108 @@ func TestSeries_AnUpgradeKeepsIt(t *testing.T) {
 	c.reboot(l)
 	c.writeAndUpload()
 	c.wantCandidates(series, c.series())
+}
+
+// A machine loses its power many times within the interval of full backups, and for many of them.
+func TestSeries_ALoopOfPowerLossesAddsOnlyTheLog(t *testing.T) {
+	c, l := newBackupCluster(t, 1)
+	c.run(time.Minute)
+	first := c.series()
+	c.config.Limits.FullBackupInterval = 30 * time.Second
+	states := func() (n int) {
+		return len(c.catalog().FullBackups) + len(c.catalog().EtcdSnapshots)
+	}
+	for range 10 {
+		l.kill()
+		c.reboot(l)
+		c.writeAndUpload()
+		c.run(c.config.Limits.SurveyInterval / 2)
+	}
+	c.wantUnbroken(first, 1)
+	if states() != 2 {
+		t.Errorf("the bucket has %d states", states())
+	}
+	if c.run(time.Minute); states() != 4 {
+		t.Errorf("once the power stays, the bucket has %d states", states())
+	}
+}
+
+// The predecessor's last segment has no note, and the next leader got its entries as a snapshot.
+func TestSeries_ASuccessorInheritsEntriesThatItLacks(t *testing.T) {
+	mark.Named("a successor that lacks entries inherits its predecessor's unrecorded log segments").
+		Expect(t)
+	c, l := newBackupCluster(t, 3)
+	first := c.series()
+	f, other := c.testMember(l.id%3+1), c.testMember((l.id+1)%3+1)
+	f.cut = true
+	for range 30 {
+		l.overwrites(10)
+		l.compactsAll()
+		l.awaitUploaded()
+	}
+	l.turn(l.member.storage.Defragment) // releases the WAL
+	c.run(time.Second)
+	uploads := len(c.catalog().Logs)
+	l.overwrites(1)
+	f.cut = false
+	c.until("the follower is level", level(l, f))
+	other.cut = true
+	l.overwrites(1)
+	c.until("an upload awaits its note", func() bool { return len(c.catalog().Logs) > uploads })
+	c.killAll()
+	other.cut = false
+	c.reboot(f, other)
+	c.writeAndUpload()
+	c.run(2 * time.Minute)
+	c.wantUnbroken(first, 1)
+}
+
+// slowLists makes each listing of a member take longer than an upload waits for it.
+func (s *testMember) slowLists(takes time.Duration) {
+	s.member.ports.Backup.ListLane = s.host.LaneApart("slow lists", takes, takes)
+}
+
+func TestSeries_ASlowListingStillProvesACleanStop(t *testing.T) {
+	mark.Named("a successor finds its predecessor's clean stop after its upload").Expect(t)
+	for takes, proves := range map[time.Duration]bool{20 * time.Second: true, time.Hour: false} {
+		c, l := newBackupCluster(t, 1)
+		first := c.series()
+		c.stopCleanly(l)
+		c.reboot(l)
+		l.slowLists(takes)
+		c.writeAndUpload()
+		c.wantCandidates(first, c.series())
+		c.run(takes + time.Minute)
+		if proves {
+			c.wantCandidates(c.series())
+		} else { // an original could have stopped meanwhile
+			c.wantCandidates(first, c.series())
+		}
+	}
+}
+
+// The bucket is so slow that a successor stops before a note records any of its uploads.
+func TestSeries_AnEarlyCleanStopLeavesOneCandidate(t *testing.T) {
+	for _, lasts := range []time.Duration{0, 300 * time.Millisecond, 700 * time.Millisecond} {
+		c, l := newBackupCluster(t, 1)
+		first := c.series()
+		c.stopCleanly(l)
+		before := first
+		for range 3 {
+			c.reboot(l)
+			const takes = 400 * time.Millisecond
+			l.slowLists(takes)
+			l.member.ports.Backup.LogLane = l.host.LaneApart("slow log", takes, takes)
+			c.leader().overwrites(1)
+			c.until("a successor begins", func() bool { return c.series() != before })
+			before = c.series()
+			c.run(lasts)
+			c.stopCleanly(l)
+		}
+		c.reboot(l)
+		c.writeAndUpload()
+		c.run(time.Minute)
+		c.wantCandidates(c.series())
+		c.wantUnbroken(first, 1)
+	}
 }

@@ -122,6 +122,7 @@ func (s *bucketSource) catalogs(b retryingBucket, fromIndex uint64) ([]*archive.
 
 // allCatalogs omits a series that its successor replaces, as that one's catalog includes it.
 func allCatalogs(b port.Bucket, fromIndex uint64) ([]*archive.Catalog, error) {
+	b = cacheListings(b)
 	names, err := archive.ListCandidates(b)
 	if err != nil {
 		return nil, err

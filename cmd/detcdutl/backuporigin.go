@@ -176,6 +176,7 @@ func relatedSeries(b retryingBucket, series *archive.Catalog) []*archive.Catalog
 // outlineAll lists all full backups of each series, but only the log after the last. That skips
 // most of a bucket. The log of known is not listed again.
 func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, err error) {
+	b = cacheListings(b)
 	names, err := archive.ListSeries(b)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -142,7 +143,7 @@ func (s *Uploader) startAudit(r *run, now port.Instant) {
 		if err != nil || s.leaveIfForked(r, &a.found) {
 			return
 		}
-		s.findBridge(r, a.found.Logs)
+		r.bridge = cmp.Or(s.bridgeIn(r, a.found.Logs), r.bridge)
 		if r.fullBackup == a.fullBackup { // otherwise a newer full backup has replaced the compared objects
 			r.recent = recent
 			s.handleComparison(r, a, differs)
@@ -156,14 +157,16 @@ func (s *Uploader) startAudit(r *run, now port.Instant) {
 	})
 }
 
-// findBridge sets r.bridge. The ID proves that a segment leads to a state of this cluster.
-func (s *Uploader) findBridge(r *run, logs []archive.Object) {
+// bridgeIn returns the end of the last segment before the run whose ID proves that it leads to a
+// state of this cluster, or zero.
+func (s *Uploader) bridgeIn(r *run, logs []archive.Object) (bridge position) {
 	for _, o := range logs {
 		hash, known := s.stateHashAt(o.Index)
 		if o.Index < r.start.Index && known && o.ID == archive.LinkID(o.Prev, o.Point, hash) {
-			r.bridge = position{Point: o.Point, id: o.ID, gapEnd: o.Index}
+			bridge = position{Point: o.Point, id: o.ID, gapEnd: o.Index}
 		}
 	}
+	return bridge
 }
 
 // scheduleAudit sets the time of the audit that follows one with the given result.

@@ -3,8 +3,8 @@
 // design.
 //
 // The leader records its uploads in the Raft log with notes, and the next leader resumes from them.
-// Followers use the notes to retain the entries that are not uploaded, and to report their age. An
-// audit compares the bucket with that record.
+// All members use the notes to retain the entries that are not uploaded, and to report their age.
+// An audit compares the bucket with that record.
 //
 // # Invariants
 //

@@ -13,8 +13,9 @@ import (
 // FlushTimeout bounds the final upload of a member that stops.
 const FlushTimeout = 3 * time.Second
 
-// maxFlushJobs allows a new series' marker, an upload, a retry, and the full backup after a gap.
-const maxFlushJobs = 4
+// maxFlushJobs allows a new series' two markers, an upload, a retry, and the full backup after a
+// gap.
+const maxFlushJobs = 5
 
 // leadership is a member's record of a term that it has led.
 type leadership struct {
@@ -112,6 +113,9 @@ func (s *Uploader) AfterApply(uint64) {
 		s.startRun(state, s.env.Now())
 	}
 	r := s.run
+	if !s.listing && r.origin.lookupDue(s.env.Now()) {
+		s.lookUpOrigin(r)
+	}
 	needsNoLog := r.sent.Index == 0 || r.sent.Index >= state.Written
 	switch {
 	case r.forked:

@@ -44,14 +44,15 @@ func (u *fullBackupUploader) due(r *run, point archive.Point, written uint64,
 	linked bool) (archive.Kind, bool) {
 	limits := &u.env.Config().Limits
 	etcdInterval := cmp.Or(u.env.Config().EtcdSnapshotInterval, limits.FullBackupInterval)
+	now := u.env.Now()
+	settled := !r.origin.unproven() || now >= r.settledAt
 	outdated := func(o stateUpload, interval time.Duration) bool {
 		age := point.Time().Sub(o.Time()).Abs() // a clock may have been far ahead
-		return o.Index == 0 || o.Index < written && age >= interval
+		return settled && (o.Index == 0 || o.Index < written && age >= interval)
 	}
 	logBytes := r.sent.logBytes - r.fullBackup.at.logBytes
 	grown := r.fullBackup.Index < written &&
 		logBytes >= max(r.fullBackup.Stored, limits.FullBackupAfterBytes)
-	now := u.env.Now()
 	switch {
 	case u.busy:
 	case r.needsFullBackup() || linked && u.obsolete(r):

@@ -56,16 +56,16 @@ type run struct {
 	ownFrom  uint64
 	// forked is set if the bucket has a foreign object.
 	forked bool
-	// needsOrigin is set until the bucket names the series' predecessor.
-	needsOrigin bool
-	// lookup precedes each attempt to upload that marker. Otherwise it is nil.
-	lookup *closeLookup
+	origin origin
 	// recent is where a probe starts to compare the log.
 	recent position
 	// probed is set once the bucket has been listed.
 	probed bool
 	// routineAt is when full backups that can wait are due, even if no listing has succeeded.
 	routineAt port.Instant
+	// settledAt is when the age of the last full backup begins to count, if origin is unproven.
+	// Nothing prunes the series that a loop of power losses leaves, so they get only the log.
+	settledAt port.Instant
 
 	// readFailures counts the consecutive failures to read the WAL.
 	readFailures int

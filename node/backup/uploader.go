@@ -176,14 +176,24 @@ func (s *Uploader) Activity() (logBusy, pinsView bool) {
 }
 
 // NeedsAfter returns the index after which the backups need the WAL, or 0 if they do not need it.
+// Each term resumes from the last note, so an upload releases entries only once it is recorded.
 func (s *Uploader) NeedsAfter() uint64 {
-	switch {
-	case s.ports.Backup == nil:
+	if s.ports.Backup == nil {
 		return 0
-	case s.run != nil:
+	}
+	noted := s.env.Machine().BackupProgress().LastUpload()
+	if s.run != nil && (noted == 0 || noted < s.log.Segments()[0].Before) {
 		return s.run.sent.Index
 	}
-	return s.env.Machine().BackupProgress().LastUpload()
+	return noted
+}
+
+// UploadsAfter returns the index after which this leader's next log segment begins, or 0.
+func (s *Uploader) UploadsAfter() uint64 {
+	if s.run == nil {
+		return 0
+	}
+	return s.run.sent.Index
 }
 
 // Status returns the status of the backups, as far as this member knows it.
@@ -261,9 +271,7 @@ func (s *Uploader) Tick(now port.Instant) {
 		s.env.Machine().Phase() == logentry.Copying {
 		return
 	}
-	if s.owner.earlierStates == nil {
-		s.rememberEarlierStates()
-	}
+	s.rememberEarlierStates()
 	if s.env.Machine().Format() < s.env.Config().FloorFormat() {
 		return // an upload could not be recorded yet
 	}
@@ -299,6 +307,7 @@ func (s *Uploader) startRun(state statemachine.BackupProgress, now port.Instant)
 		// leaves the series before it uploads.
 		uploadAt:     now.Add(listingHeadStart(s.env)),
 		routineAt:    now.Add(probeInterval(s.env)),
+		settledAt:    now.Add(s.env.Config().Limits.SurveyInterval),
 		probeAt:      now,
 		surveyAt:     now,
 		fullBackupAt: now,
@@ -306,10 +315,7 @@ func (s *Uploader) startRun(state statemachine.BackupProgress, now port.Instant)
 		pruneAt:      now,
 	}
 	s.run.resume(state, s.ports.Backup.Recipients)
-	if state.OnlyInherits() {
-		s.run.needsOrigin = true
-		s.run.uploadAt = now
-	}
+	s.run.origin = newOrigin(state, s.run.start.UnixMs)
 }
 
 // advance proposes a note and starts the jobs that are due.
@@ -328,7 +334,10 @@ func (s *Uploader) advance(r *run, now port.Instant) {
 		s.upload(r, now)
 	}
 	switch {
-	case s.listing, r.needsOrigin:
+	case s.listing:
+	case r.origin.lookupDue(now):
+		s.lookUpOrigin(r)
+	case r.origin.due:
 	case now >= r.probeAt:
 		s.startAudit(r, now)
 	case now >= r.pruneAt && r.probed && r.fullBackup.Index > 0 && s.env.Config().BackupKeep > 0:
@@ -353,12 +362,12 @@ var (
 // upload uploads the entries up to the published view, and then the view itself if that is due.
 // After a gap it starts with the full backup.
 func (s *Uploader) upload(r *run, now port.Instant) {
-	if r.needsOrigin {
+	if !r.origin.due && r.sent.Index > 0 && r.sent.Index < s.log.Segments()[0].Before {
+		s.skipLostEntries(r, wal.ErrGone)
+	}
+	if r.origin.due {
 		s.uploadOrigin(r, now)
 		return
-	}
-	if r.sent.Index > 0 && r.sent.Index < s.log.Segments()[0].Before {
-		s.skipLostEntries(r, wal.ErrGone)
 	}
 	view := s.views.AcquireView()
 	defer view.Release()
@@ -462,6 +471,8 @@ func (s *Uploader) skipLostEntries(r *run, cause error) {
 	case r.bridge.Index > r.sent.Index:
 		markBridged.Hit()
 		r.sent = r.bridge
+	case r.origin.tail.Index > r.sent.Index:
+		r.inheritTail()
 	default:
 		markGap.Hit()
 		s.env.Log(port.Warn, "the backups have a gap: entries were purged from the WAL before they "+

@@ -30,12 +30,21 @@ func (c *Checks) inherited(series string, cut bool) *archive.Catalog {
 				all.Add(o)
 			}
 		}
-		i := slices.IndexFunc(c.backups.origins,
-			func(m archive.Marker) bool { return m.History == series })
-		if i < 0 {
+		var origin archive.Marker
+		var inherited uint64
+		for _, m := range c.backups.origins {
+			if m.History != series {
+				continue
+			}
+			if origin.CloseID == 0 {
+				origin = m
+			}
+			inherited = max(inherited, m.Inherited)
+		}
+		if origin.Follows == "" {
 			return all
 		}
-		series = c.backups.origins[i].Follows
-		upTo = min(upTo, c.backups.origins[i].Inherited)
+		series = origin.Follows
+		upTo = min(upTo, inherited)
 	}
 }

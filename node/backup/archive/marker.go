@@ -3,7 +3,6 @@ package archive
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -86,14 +85,18 @@ func listMarkers(b port.Bucket, history string) (all markers, err error) {
 	return all, err
 }
 
-// origin returns the marker that names the predecessor, or zero.
-func (all markers) origin() Marker {
+// origin combines the markers that name the predecessor, or returns zero. A series has several if
+// it has found the proof of a clean stop late, or has inherited more than it first needed.
+func (all markers) origin() (origin Marker) {
+	var inherited uint64
 	for _, m := range all {
-		if m.Follows != "" {
-			return m
+		if m.Follows != "" && (origin.Follows == "" || origin.CloseID == 0 && m.CloseID != 0) {
+			origin = m
 		}
+		inherited = max(inherited, m.Inherited)
 	}
-	return Marker{}
+	origin.Inherited = inherited
+	return origin
 }
 
 // lastClose returns the marker of the latest clean stop, or zero.
@@ -107,23 +110,4 @@ func (all markers) lastClose() (last Marker) {
 }
 
 // restartedFrom reports whether a series began after its predecessor's stop, and with that state.
-// A retry or a new leader may upload a second origin, which can have seen a later stop.
-func (all markers) restartedFrom(stop Marker) bool {
-	return !slices.ContainsFunc(all, func(m Marker) bool {
-		return m.Follows != "" && m.CloseID != stop.CloseID
-	})
-}
-
-// ReadCloseID returns the CloseID that a successor may name, if it has had that state: the one in
-// its own origin, or else that of its predecessor's latest clean stop. 0 means none.
-func ReadCloseID(b port.Bucket, successor, predecessor string) (uint64, error) {
-	own, err := listMarkers(b, successor)
-	if origin := own.origin(); err != nil || origin.Follows != "" {
-		return origin.CloseID, err
-	}
-	all, err := listMarkers(b, predecessor)
-	if err != nil {
-		return 0, err
-	}
-	return all.lastClose().CloseID, nil
-}
+func (all markers) restartedFrom(stop Marker) bool { return all.origin().CloseID == stop.CloseID }

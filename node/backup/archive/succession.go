@@ -66,6 +66,41 @@ func (s *succession) replacement(history string) (string, error) {
 	return successors[0].History, nil
 }
 
+// FindOrigin returns the marker that a successor uploads in place of unproven. states has the
+// CloseID of states that its cluster has had. If a clean stop with one of them has closed the
+// predecessor, the marker names that stop. With skipped, it also considers the predecessor's other
+// successors: the cluster may have begun one, and stopped before it recorded an upload.
+func FindOrigin(b port.Bucket, unproven Marker, states []uint64, skipped bool) (Marker, error) {
+	own, err := listMarkers(b, unproven.History)
+	own = slices.DeleteFunc(own, func(m Marker) bool { return m == unproven })
+	if earlier := own.origin(); err != nil || earlier.Follows != "" {
+		return earlier, err // a stop since an earlier leader's marker proves nothing
+	}
+	s := &succession{markers: map[string]markers{}}
+	if skipped {
+		s, err = readSuccession(b)
+	} else {
+		s.markers[unproven.Follows], err = listMarkers(b, unproven.Follows)
+	}
+	if err != nil {
+		return Marker{}, err
+	}
+	origin := unproven
+	for line := []string{unproven.Follows}; len(line) > 0; line = line[1:] {
+		if stop := s.markers[line[0]].lastClose(); slices.Contains(states, stop.CloseID) {
+			origin.Follows = stop.History
+			origin.CloseID = stop.CloseID
+			origin.Index = max(origin.Index, stop.Index)
+		}
+		for _, m := range s.successors[line[0]] {
+			if m.History != unproven.History && m.History != unproven.Follows {
+				line = append(line, m.History)
+			}
+		}
+	}
+	return origin, nil
+}
+
 // ListCandidates returns the backup series in a bucket that no successor replaces. Any of them may
 // have the latest state of a cluster.
 func ListCandidates(b port.Bucket) (names []string, err error) {

@@ -272,3 +272,18 @@ func TestUploader_BridgesAnUnrecordedSegment(t *testing.T) {
 		f.wantFailing("", "")
 	}
 }
+
+// The next term resumes from the last note, also if this member leads it.
+func TestUploader_NeedsTheWALUntilANoteCommits(t *testing.T) {
+	c, l := newBackupCluster(t, 3)
+	c.run(time.Minute)
+	noted := l.member.machine.BackupProgress().LastUpload()
+	l.overwrites(1)
+	for _, s := range c.members {
+		s.cut = s != l
+	}
+	c.until("an upload awaits its note", func() bool { return l.member.UploadsAfter() > noted })
+	if got := l.member.uploader.NeedsAfter(); got != noted {
+		t.Errorf("the WAL is kept after entry %d, but the last note has %d", got, noted)
+	}
+}

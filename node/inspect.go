@@ -101,3 +101,10 @@ func (m *Member) FileAccounting() FileAccounting {
 	}
 	return b
 }
+
+// WALSegments returns the segments of the WAL, oldest first. The caller must not modify them.
+func (m *Member) WALSegments() []wal.SegmentInfo { return m.log.Segments() }
+
+// UploadsAfter returns the index after which the next log segment of the backups begins, or 0 if
+// the member uploads none.
+func (m *Member) UploadsAfter() uint64 { return m.uploader.UploadsAfter() }

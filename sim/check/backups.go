@@ -31,28 +31,8 @@ type backupState struct {
 	follows map[string]string
 	// foreign is the series of the cluster that this one is a clone of, or empty.
 	foreign string
-	// attempts has all uploads that were begun.
-	attempts []uploadAttempt
-}
-
-// uploadAttempt is an upload, and the entry after which its uploader's WAL began.
-type uploadAttempt struct {
-	archive.Object
-	walAfter    uint64
-	failedReads bool
-}
-
-// LeaderLacked reports whether the upload that skipped the entries after from, up to at most to,
-// came from a leader whose WAL lacked the first of them, or could not be read.
-func (c *Checks) LeaderLacked(history string, from, to uint64) bool {
-	return slices.ContainsFunc(c.backups.attempts, func(a uploadAttempt) bool {
-		begins := max(a.First, 1) - 1
-		if a.Kind != archive.Log {
-			begins = a.Index
-		}
-		return c.descends(history, a.History) && from < begins && begins <= to &&
-			(a.walAfter > from || a.failedReads)
-	})
+	// skips has each time that a leader gave up entries which its WAL lacked.
+	skips []skippedLog
 }
 
 func (c *Checks) addBucketChecks() {
@@ -63,6 +43,8 @@ func (c *Checks) addBucketChecks() {
 		noted: map[string][]uint64{}, orphans: map[string]bool{},
 		follows: map[string]string{}}
 	c.Bucket.Changed = c.handleBucketChange
+	c.On.Logged.Add(c.checkSkippedLog)
+	c.On.TurnEnded.Add(c.checkBacklog)
 	c.On.Wiring.Add(func(p *cluster.Process, ports *node.Ports) {
 		ports.Backup.Bucket = checkedBucket{ports.Backup.Bucket, c, p, c.Counts.LastMemberRecoveries}
 	})
@@ -76,14 +58,8 @@ func (c *Checks) Restorable(history string) (index uint64) {
 	return index
 }
 
-// BackedUp reports whether an entry, or an earlier one, has ever counted as backed up in a series.
-// Until then each leader begins with a full backup of its own.
-func (c *Checks) BackedUp(history string, index uint64) bool {
-	return c.LastBackedUp(history, index) > 0
-}
-
 // LastBackedUp returns the last entry up to index that has counted as backed up in a series, or 0.
-// A new leader needs the log from there on, whatever its predecessor has uploaded since.
+// Until there is one, each leader begins with a full backup of its own.
 func (c *Checks) LastBackedUp(history string, index uint64) (last uint64) {
 	for _, noted := range c.backups.noted[history] {
 		if noted <= index {
@@ -222,10 +198,9 @@ type checkedBucket struct {
 
 func (b checkedBucket) Put(name string, write func(io.Writer) error) (int64, error) {
 	b.checkOwner(name)
-	o, _ := archive.Parse(name)
-	b.checks.backups.attempts = append(b.checks.backups.attempts, uploadAttempt{o,
-		max(b.process.Member.FileAccounting().Segments[0].Before, b.process.Replica.Installed),
-		b.process.Replica.Host.FailedReads() > 0})
+	if o, _ := archive.Parse(name); o.Kind == archive.Log {
+		write = recordingWALReads(b.process, write)
+	}
 	stored, err := b.Bucket.Put(name, write)
 	b.checks.backups.orphans[name] = err != nil
 	return stored, err

@@ -9,18 +9,14 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/backup/archive"
-	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
-	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
-	"github.com/detcd/detcd/sim/fault/effect"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/store"
@@ -154,13 +150,16 @@ func checkGaps(r *Run, catalog *archive.Catalog) {
 			r.Checks.StartsBeforeRetention(spans[i]) {
 			continue // pruned, while a predecessor that no stop has closed stays
 		}
-		from, to := spans[i-1].To.Index, spans[i].From.Index
+		from := spans[i-1].To.Index
 		for _, o := range slices.Backward(catalog.Logs) {
 			if o.Index == from && r.Checks.Orphaned(o) {
 				from = o.First - 1 // its uploader still needed these entries
 			}
 		}
-		if r.Checks.BackedUp(catalog.History, from) && !mayLoseLog(r, catalog.History, from, to) {
+		// A new leader resumes at the last note, whatever its predecessor has uploaded since.
+		noted := r.Checks.LastBackedUp(catalog.History, from)
+		lacked := r.Checks.LeaderLacked(catalog.History, noted, spans[i-1].To.Index)
+		if noted > 0 && !skips.BackupGap.If(&r.Counts, lacked) {
 			r.Failf("a gap in the backups has a cause", "the bucket offers %v", spans)
 		}
 	}
@@ -256,42 +255,4 @@ func (sc *successor) restoreFromBucket(r *Run) {
 			sc.Failf(invariantRestorable, "%s: %v", s.Name, err)
 		}
 	}
-}
-
-// mayLoseLog reports whether a leader's WAL lacked the entries between two indexes before it could
-// upload them. That also needs a cause at a member that has led since the first of them.
-func mayLoseLog(r *Run, series string, from, to uint64) bool {
-	noted := r.Checks.LastBackedUp(series, from)
-	if r.Checks.CommittedTerm(noted) != r.Checks.CommittedTerm(to) {
-		from = noted // where a new leader resumes
-	}
-	size := 0
-	for _, a := range r.Checks.Log {
-		if from < a.Index && a.Index <= to {
-			size += proto.Size(a.Request)
-		}
-	}
-	since := time.Duration(r.Checks.First[from-1].Time)
-	faults := r.Effects.ActiveWithin(since, r.World.Now())
-	lacksLog := func(s *cluster.Replica) bool {
-		wasFull := slices.ContainsFunc(faults, func(e effect.Span) bool {
-			return e.Kind == effect.FullDisk && e.Host == s.Host
-		})
-		return *cluster.Local[ledUntil](s) >= ledUntil(since) &&
-			(s.Installed > from || wasFull || r.Setup.TightDisks || s.Host.FailedReads() > 0)
-	}
-	// The WAL is kept up to 64 times RetainBytes, but its records are larger than their requests.
-	backlog := int64(size) > 4*r.Setup.Node.RetainBytes
-	return skips.BackupGap.If(&r.Counts, r.Checks.LeaderLacked(series, from, to) &&
-		(backlog || slices.ContainsFunc(r.Replicas, lacksLog)))
-}
-
-// ledUntil is when a member last ended a turn as leader.
-type ledUntil time.Duration
-
-func recordLeading(p *cluster.Process) bool {
-	if p.Role == core.Leader {
-		*cluster.Local[ledUntil](p.Replica) = ledUntil(p.Replica.Cluster.World.Now())
-	}
-	return false
 }

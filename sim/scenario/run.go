@@ -57,9 +57,6 @@ func New(s setup.Setup, tracer *world.Tracer, withStory bool) *Run {
 	r.AllowedExits = append(r.AllowedExits, corruptMemoryExit, damagedSurvivorExit)
 	r.On.Receiving.Add(corruptReceived)
 	r.On.Elected.Add(func(*cluster.Process) { r.electedAt = r.World.Now() })
-	if s.Backups {
-		r.On.TurnEnded.Add(recordLeading)
-	}
 	r.AddReplicas()
 	return r
 }

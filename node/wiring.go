@@ -250,7 +250,8 @@ func (m *Member) wireServices(env *core.Env) {
 
 	hooks := backup.Hooks{MustUnpin: m.mustUnpin, StoredReader: m.storage.Transfers().StoredReader,
 		StateHashAt: m.hashCheck.Lookup, Published: m.startup.Published,
-		FirstOpenFile: m.storage.Transfers().FirstOpenFile, ScrubbedBelow: m.valueRepair.ScrubbedBelow}
+		FirstOpenFile: m.storage.Transfers().FirstOpenFile,
+		ScrubbedBelow: m.valueRepair.ScrubbedBelow}
 	m.uploader = backup.New(env, &m.layers.backup, hooks, m.log, m.views, m.proposals)
 
 	m.shadow = shadow.New(env, &m.layers.shadow, m.views, m.proposals, m.startup)

@@ -23,7 +23,8 @@ func BenchmarkFullBackup(b *testing.B) {
 		for _, versions := range []int{1, 8} {
 			m, files := storeOfText(b, total/size/versions, versions, size)
 			for verifyFrom, name := range []string{"again", "first"} {
-				b.Run(fmt.Sprintf("size=%d/versions=%d/%s", size, versions, name), func(b *testing.B) {
+				name = fmt.Sprintf("size=%d/versions=%d/%s", size, versions, name)
+				b.Run(name, func(b *testing.B) {
 					b.SetBytes(total)
 					for b.Loop() {
 						stream := m.Publish().Snapshot()

@@ -94,6 +94,8 @@ var presets = map[string]preset{
 			l.SurveyInterval = rng.Duration(s.FaultPhase/6, s.FaultPhase)
 			l.FullBackupInterval = rng.Duration(s.FaultPhase/4, s.FaultPhase)
 			s.Node.BackupKeep = min(s.Node.BackupKeep, rng.Duration(time.Second, s.FaultPhase))
+			// A tight disk keeps no WAL for the bucket, which excuses the gaps that follow.
+			s.TightDisks = s.TightDisks && rng.Permille(250)
 		},
 	},
 }

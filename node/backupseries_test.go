@@ -348,8 +348,7 @@ func TestSeries_ALoopOfPowerLossesAddsOnlyTheLog(t *testing.T) {
 
 // The predecessor's last segment has no note, and the next leader got its entries as a snapshot.
 func TestSeries_ASuccessorInheritsEntriesThatItLacks(t *testing.T) {
-	mark.Named("a successor that lacks entries inherits its predecessor's unrecorded log segments").
-		Expect(t)
+	mark.Named("a successor inherits its predecessor's unrecorded log segments").Expect(t)
 	c, l := newBackupCluster(t, 3)
 	first := c.series()
 	f, other := c.testMember(l.id%3+1), c.testMember((l.id+1)%3+1)

@@ -125,8 +125,7 @@ func (s *Uploader) uploadOrigin(r *run, now port.Instant) {
 	})
 }
 
-var markTailInherited = mark.Staged(
-	"a successor that lacks entries inherits its predecessor's unrecorded log segments")
+var markTailInherited = mark.Staged("a successor inherits its predecessor's unrecorded log segments")
 
 // inheritTail continues after the predecessor's tail, which a restore uses once the marker says so.
 func (r *run) inheritTail() {

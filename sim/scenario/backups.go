@@ -105,7 +105,7 @@ func checkIdleUploads(r *Run, uploaded uint64) {
 }
 
 // restoreSamples is the number of points of each kind that are restored per restorable interval.
-const restoreSamples = 2
+const restoreSamples = 3
 
 // RestoreFromBucket checks point-in-time recovery from the bucket, and verifies all its objects.
 func RestoreFromBucket(r *Run) {

@@ -28,7 +28,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	DamagedValue:       {70, 50},
 	WrongClock:         {190, 260},
 	RetentionGap:       {130, 20},
-	BackupGap:          {170, 580},
+	BackupGap:          {170, 270},
 	ForcedCommit:       {200, 20},
 	MemberRequest:      {900, 820},
 	BeyondPorcupine:    {1000, 1000},

@@ -28,7 +28,8 @@ type Cluster struct {
 
 func newCluster(t testing.TB, s settings, report *report) *Cluster {
 	t.Helper()
-	l, err := live.New(live.Config{Seed: s.Seed, Members: s.Members, Observe: report.observer(t)})
+	l, err := live.New(live.Config{Seed: s.Seed, Members: s.Members, Observe: report.observer(t),
+		Select: report.selectFaults})
 	if err != nil {
 		t.Fatal("detcdtest:", err)
 	}

@@ -4,9 +4,11 @@ package detcdtest
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -26,13 +28,17 @@ type Config struct {
 const (
 	seedVariable     = "DETCDTEST_SEED"
 	seedsVariable    = "DETCDTEST_SEEDS"
+	faultsVariable   = "DETCDTEST_FAULTS"
+	shrinkVariable   = "DETCDTEST_SHRINK"
 	watchdogVariable = "DETCDTEST_WATCHDOG"
 )
 
 // settings are a Config with its defaults and the environment applied.
 type settings struct {
 	Config
-	watchdog time.Duration
+	watchdog, shrinkTime time.Duration
+	// faults, unless nil, are the numbers of the only seeded faults to inject.
+	faults []int
 	// rerun reports that the environment selects one seed.
 	rerun bool
 }
@@ -42,7 +48,7 @@ func (config Config) resolve(t testing.TB) settings {
 	if config.Seeds < 0 || config.Timeout < 0 {
 		t.Fatal("detcdtest: Config.Seeds and Config.Timeout must not be negative")
 	}
-	s := settings{watchdog: 10 * time.Second, Config: Config{
+	s := settings{watchdog: 10 * time.Second, shrinkTime: 30 * time.Second, Config: Config{
 		Seed: cmp.Or(config.Seed, 1), Seeds: cmp.Or(config.Seeds, 1),
 		Members: cmp.Or(config.Members, 3), Timeout: cmp.Or(config.Timeout, time.Hour),
 	}}
@@ -69,11 +75,43 @@ func (s *settings) readEnvironment() (err error) {
 			s.rerun = true
 		}
 	}
-	if text := os.Getenv(watchdogVariable); text != "" {
-		s.watchdog, err = time.ParseDuration(text)
-		if err != nil || s.watchdog < 0 {
-			return fmt.Errorf("%s=%q: use a duration such as 30s, or 0", watchdogVariable, text)
+	if text := os.Getenv(faultsVariable); text != "" {
+		s.faults, err = parseFaults(text)
+		if err != nil || os.Getenv(seedVariable) == "" {
+			return fmt.Errorf("%s=%q: copy it from a failure report, together with %s",
+				faultsVariable, text, seedVariable)
+		}
+	}
+	return errors.Join(readDuration(watchdogVariable, &s.watchdog),
+		readDuration(shrinkVariable, &s.shrinkTime))
+}
+
+func readDuration(variable string, to *time.Duration) (err error) {
+	if text := os.Getenv(variable); text != "" {
+		*to, err = time.ParseDuration(text)
+		if err != nil || *to < 0 {
+			return fmt.Errorf("%s=%q: use a duration such as 30s, or 0", variable, text)
 		}
 	}
 	return nil
+}
+
+// formatFaults returns a value of faultsVariable. No fault has the number 0.
+func formatFaults(faults []int) string {
+	var numbers []string
+	for _, n := range faults {
+		numbers = append(numbers, strconv.Itoa(n))
+	}
+	return cmp.Or(strings.Join(numbers, ","), "0")
+}
+
+func parseFaults(text string) (faults []int, err error) {
+	for number := range strings.SplitSeq(text, ",") {
+		n, err := strconv.ParseUint(number, 10, 31)
+		if err != nil {
+			return nil, err
+		}
+		faults = append(faults, int(n))
+	}
+	return faults, nil
 }

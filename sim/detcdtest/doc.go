@@ -18,6 +18,8 @@
 //
 //	DETCDTEST_SEED      run only this seed, and print its whole timeline if it fails
 //	DETCDTEST_SEEDS     run this many seeds, in place of Config.Seeds; from DETCDTEST_SEED, if set
+//	DETCDTEST_FAULTS    inject only these of the seed's faults, as a failure report numbers them
+//	DETCDTEST_SHRINK    real time to spend on dropping a failed seed's faults (default 30s; 0: none)
 //	DETCDTEST_WATCHDOG  real time after which a stopped clock fails Run (default 10s; 0 disables)
 //
 // As in etcd, a leader change fails pending reads with "leader changed", and pending writes time

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,7 +35,7 @@ type failureCase struct {
 
 var failureCases = []failureCase{
 	{name: "assertion", body: failAtSeed3, want: []string{
-		`seed 3 failed. Timeline \(\d\d of 5\d\d events\)`, `FAULT  kill m\d \(leader\)`,
+		`seed 3 failed. Timeline \(\d\d? of 5\d\d events\)`, `FAULT  kill m\d \(leader\)`,
 		`log    about to fail\n.*Rerun`, `error  lease \w+ of app expires`,
 		`call   app at m\d: Put "k"="499" → revision 501`,
 		`DETCDTEST_SEED=3 go test -run '\^TestChild\$/\^assertion\$' \S+/sim/detcdtest\n`,
@@ -57,6 +58,26 @@ var failureCases = []failureCase{
 			}
 			t.Fail()
 		}},
+	{name: "shrinks", body: failIfCompacted, want: []string{
+		`seed 1 still fails with 1 of its \d+ seeded faults:\n +\S+ the history is gone\n`,
+		`is the leader\n(?:.*call .*\n)*.*FAULT  compact .*\n.*FAULT  heal all\n` +
+			`(?:.*(?:call|error) .*\n)* +Rerun`,
+		`DETCDTEST_SEED=1 DETCDTEST_FAULTS=\d+ go test`}},
+	{name: "no-shrinking", env: "DETCDTEST_SHRINK=0", body: failIfCompacted,
+		want: []string{`is gone\s+seed 1 failed(?s:.*)FAULT  break(?s:.*)DETCDTEST_SEED=1 go test`}},
+	{name: "no-faults", env: "DETCDTEST_SEED=1 DETCDTEST_FAULTS=0", body: failIfCompacted,
+		passes: true},
+	{name: "bad-faults", env: "DETCDTEST_FAULTS=1", want: []string{`together with DETCDTEST_SEED`}},
+	{name: "always", want: []string{`also fails without its(?s:.*)With its faults:(?s:.*)FAULT`},
+		body: func(t *testing.T, c *detcdtest.Cluster) {
+			c.InjectFaults(10*time.Second, detcdtest.KillMember)
+			t.Fail()
+		}},
+	{name: "consequences", body: failLongAfterAStaleWrite, want: []string{
+		`Timeline \(\d\d? of 3\d\d events\)`,
+		`of old expires\n(?s:.*)new at m\d: Put "job"="new"(?s:.*)old at m\d: Put "job"="old"`}},
+	{name: "repeated", body: failLongAfterARepeatedWrite, want: []string{
+		`Put "job"="1" → revision 2 \(never delivered(?s:.*)Put "job"="2" → revision 3\n`}},
 	{name: "delivery", body: failAfterHeldEvents, want: []string{
 		`revision 2 \(not delivered: held by the partition\)\n(?s:.*)` +
 			`watch event PUT "k", revision 2 \(delivered after the partition\)\n(?s:.*)` +
@@ -171,6 +192,57 @@ func failAtSeed3(t *testing.T, c *detcdtest.Cluster) {
 	c.Logf("about to fail")
 	t.Error("wrong")
 	c.Logf("after the failure")
+}
+
+// failIfCompacted needs one of its many faults.
+func failIfCompacted(t *testing.T, c *detcdtest.Cluster) {
+	client := c.Host("app").Client()
+	put := must(client.Put(t.Context(), "k", ""))
+	c.InjectFaults(100*time.Second, detcdtest.Compact, detcdtest.Disconnect)
+	if _, err := client.Get(t.Context(), "k", clientv3.WithRev(put.Header.Revision)); err != nil {
+		t.Error("the history is gone")
+	}
+}
+
+// failLongAfterAStaleWrite hides two writes of one key among other calls.
+func failLongAfterAStaleWrite(t *testing.T, c *detcdtest.Cluster) {
+	old, successor := c.Host("old").Client(), c.Host("new").Client()
+	otherCalls := func() {
+		for range 100 {
+			must(successor.Put(t.Context(), "other", ""))
+		}
+	}
+	must(old.Grant(t.Context(), 2))
+	time.Sleep(5 * time.Second)
+	otherCalls()
+	must(successor.Put(t.Context(), "job", "new"))
+	otherCalls()
+	must(old.Put(t.Context(), "job", "old"))
+	otherCalls()
+	t.Fail()
+}
+
+// failLongAfterARepeatedWrite retries a write whose response is lost, with no error at the member.
+func failLongAfterARepeatedWrite(t *testing.T, c *detcdtest.Cluster) {
+	host := c.Host("app")
+	client := host.Client()
+	var once atomic.Bool
+	host.Intercept(func(call detcdtest.Call) error {
+		if call.Executed && call.Method == "Put" && once.CompareAndSwap(false, true) {
+			host.Partition()
+		}
+		return nil
+	})
+	go client.Put(t.Context(), "job", "1")
+	time.Sleep(time.Second)
+	host.Disconnect()
+	host.Heal()
+	time.Sleep(5 * time.Second)
+	must(client.Put(t.Context(), "job", "2"))
+	for range 100 {
+		must(client.Put(t.Context(), "other", ""))
+	}
+	t.Fail()
 }
 
 // failAfterHeldEvents has one watch event that a partition delays, and one that it loses.

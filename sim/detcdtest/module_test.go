@@ -95,7 +95,9 @@ func TestExamples_CatchTheirBugs(t *testing.T) {
 	suite.Long(t, suite.Deterministic)
 	t.Parallel()
 	suite.DependOnSources(t)
-	output, _ := exec.Command("go", "test", "-vet=off", "./examples", "-buggy").CombinedOutput()
+	test := exec.Command("go", "test", "-vet=off", "./examples", "-buggy")
+	test.Env = append(os.Environ(), "DETCDTEST_SHRINK=0")
+	output, _ := test.CombinedOutput()
 	for _, example := range examples {
 		wantCaught(t, example, string(output))
 	}

@@ -23,6 +23,8 @@ type report struct {
 
 	mu     sync.Mutex
 	events []live.Event
+	// episodes are the numbers of the seeded faults, grouped as they were drawn.
+	episodes [][]int
 	// failedAt is the number of events before the test's first failure, or -1.
 	failedAt int
 	ended    bool
@@ -75,6 +77,19 @@ func (r *report) observer(t testing.TB) func(live.Event) {
 	}
 }
 
+// selectFaults implements live.Config.Select.
+func (r *report) selectFaults(numbers []int) []int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.ended {
+		r.episodes = append(r.episodes, numbers)
+	}
+	if r.faults == nil {
+		return numbers
+	}
+	return r.faults
+}
+
 // end stops recording, so that the timeline does not show the shutdown.
 func (r *report) end() {
 	r.mu.Lock()
@@ -101,20 +116,26 @@ func (r *report) print(t testing.TB) {
 	}
 	keep := slices.Repeat([]bool{true}, len(events))
 	if !r.rerun {
-		keep = condense(events)
+		keep = selectExcerpt(events)
 	}
 	lines, shown := formatTimeline(events, keep)
 	var b strings.Builder
-	fmt.Fprintf(&b, "\nseed %d failed. Timeline (%d of %d events):\n%s",
-		r.Seed, shown, len(events), lines)
+	fmt.Fprintf(&b, "\n%s (%d of %d events):\n%s",
+		failedHeading(r.Seed), shown, len(events), lines)
 	if !replaying {
-		fmt.Fprintf(&b, "Rerun it, with the whole timeline:\n    %s=%d go test -run '%s' %s\n",
-			seedVariable, r.Seed, runPattern(r.test), packagePath())
+		variables := fmt.Sprint(seedVariable, "=", r.Seed)
+		if r.faults != nil {
+			variables += " " + faultsVariable + "=" + formatFaults(r.faults)
+		}
+		fmt.Fprintf(&b, "Rerun it, with the whole timeline:\n    %s go test -run '%s' %s\n",
+			variables, runPattern(r.test), packagePath())
 		fmt.Fprintln(&b,
 			"A seed fixes the faults but not Go's scheduler. If it passes, add -count=20.")
 	}
 	fmt.Fprint(t.Output(), b.String())
 }
+
+func failedHeading(seed uint64) string { return fmt.Sprintf("seed %d failed. Timeline", seed) }
 
 // formatTimeline returns a line for each event to keep, and one for each gap between them.
 func formatTimeline(events []live.Event, keep []bool) (lines string, shown int) {

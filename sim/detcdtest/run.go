@@ -22,7 +22,8 @@ const replaying = runtime.GOARCH == "wasm"
 const shutdownGrace = time.Minute
 
 // Run calls f with a new cluster for each seed, in a subtest named "seed=N". It stops at the first
-// seed that fails, and prints a timeline and the command that reruns it.
+// seed that fails. It then reruns the calling test in new processes, to find the fewest faults of
+// [Cluster.InjectFaults] that fail it, and prints their timeline and the command that reruns it.
 //
 // f runs in a synctest bubble, whose clock advances only when all its goroutines are blocked on
 // each other or on timers. So create the program's clients and channels inside f, and stop its
@@ -68,7 +69,7 @@ type seedRun struct {
 }
 
 func (r *seedRun) run(t *testing.T) {
-	t.Cleanup(func() { r.report.print(t) })
+	t.Cleanup(func() { r.explain(t) })
 	if replaying {
 		r.test(t)
 		return
@@ -85,6 +86,16 @@ func (r *seedRun) run(t *testing.T) {
 		r.report.abandoned.Store(true)
 	} else if r.skipped {
 		t.SkipNow()
+	}
+}
+
+// explain prints the report of a failed seed, with as few seeded faults as possible. A rerun shows
+// exactly what it has selected, and a stall would cost each trial the watchdog's time.
+func (r *seedRun) explain(t *testing.T) {
+	r.report.end()
+	shrinks := r.shrinkTime > 0 && !replaying && !r.rerun && r.faults == nil
+	if !t.Failed() || !shrinks || r.report.abandoned.Load() || !printShrunk(t, r.report) {
+		r.report.print(t)
 	}
 }
 

@@ -50,6 +50,9 @@ type Config struct {
 	Members int
 	// Observe receives each event. It runs under the cluster's lock, and must not call the cluster.
 	Observe func(Event)
+	// Select, unless nil, is given each group of faults that InjectFaults draws together, and
+	// returns those to inject. Faults are numbered from 1, and keep their times and targets.
+	Select func(numbers []int) []int
 	// HTTP1 serves a connection to a loopback port that does not start with HTTP/2. member is a
 	// connection to that port's member. Both are closed when it returns. Nil refuses such clients.
 	HTTP1 func(client, member net.Conn)
@@ -62,6 +65,7 @@ type Cluster struct {
 	startTime  time.Time
 	worldStart time.Duration
 	elapsed    atomic.Int64
+	drawn      atomic.Int64 // the number of the last fault: see Config.Select
 	done       chan struct{}
 
 	mu    sync.Mutex

@@ -7,21 +7,22 @@ import (
 // A response enters the timeline when it reaches the client, not when the member sends it. An event
 // that the client has not seen yet explains many stale reads.
 
-// receipt is the timeline's line for a response that is on its way.
-type receipt struct {
-	kind EventKind
-	text string
-}
-
-// toClient sends the member's output, which completes the responses of the receipts.
-func (co *conn) toClient(data []byte, receipts []receipt) {
+// toClient sends the member's output, which completes some responses. receipts are their events.
+func (co *conn) toClient(data []byte, receipts []Event) {
 	c := co.host.cluster
+	const undelivered = " (never delivered: the connection broke)"
+	const held = " (not delivered: held by the partition)"
 	emit := func(suffix string) {
 		for _, r := range receipts {
-			c.emit(r.kind, "%s%s", r.text, suffix)
+			r.Text += suffix
+			if suffix == held {
+				r.Key = "" // a second event follows
+			} else if suffix != "" && r.Kind == CallEvent {
+				r.Unacknowledged = r.Key != ""
+			}
+			c.observe(r)
 		}
 	}
-	const undelivered = " (never delivered: the connection broke)"
 	if co.broken {
 		emit(undelivered)
 		return
@@ -41,7 +42,7 @@ func (co *conn) toClient(data []byte, receipts []receipt) {
 	}
 	c.sim.World.At(co.lastToClient, world.Client, func() {
 		if co.host.partitioned {
-			emit(" (not delivered: held by the partition)")
+			emit(held)
 			suffix = " (delivered after the partition)"
 		}
 	})

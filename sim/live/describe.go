@@ -82,17 +82,31 @@ func (l *link) describe(format string, args ...any) string {
 		l.host.name, l.session.conn.member.Name, fmt.Sprintf(format, args...))
 }
 
-func (l *link) emit(kind EventKind, format string, args ...any) {
-	l.host.cluster.emit(kind, "%s", l.describe(format, args...))
+func (l *link) event(kind EventKind, format string, args ...any) Event {
+	return Event{Kind: kind, Text: l.describe(format, args...), Host: l.host.name, Key: l.key,
+		Unacknowledged: kind == ErrorEvent && l.key != "" && l.result != ""}
 }
 
-// emitOnDelivery is emit for a response. See receipt.
+func (l *link) emit(kind EventKind, format string, args ...any) {
+	l.host.cluster.observe(l.event(kind, format, args...))
+}
+
+// emitOnDelivery is emit for a response. See toClient.
 func (l *link) emitOnDelivery(kind EventKind, format string, args ...any) {
-	l.receipts = append(l.receipts, receipt{kind, l.describe(format, args...)})
+	l.receipts = append(l.receipts, l.event(kind, format, args...))
 }
 
 func (l *link) observeRequest(m proto.Message) {
 	switch r := m.(type) {
+	case *pb.PutRequest:
+		l.key = string(r.Key)
+	case *pb.DeleteRangeRequest:
+		l.key = string(r.Key)
+	case *pb.TxnRequest:
+		if len(r.Success) > 0 {
+			op := r.Success[0]
+			l.key = string(op.GetRequestPut().GetKey()) + string(op.GetRequestDeleteRange().GetKey())
+		}
 	case *pb.LeaseRevokeRequest:
 		l.host.cluster.leases.forget(r.ID)
 	case *pb.WatchRequest:
@@ -118,6 +132,9 @@ func (l *link) observeResponse(m any) {
 	case call.RangeResponse:
 		l.result = fmt.Sprintf("count %d, revision %d", r.Result.Count, r.Header.GetRevision())
 	case *pb.TxnResponse:
+		if !r.Succeeded {
+			l.key = ""
+		}
 		l.result = fmt.Sprintf("succeeded=%t, revision %d", r.Succeeded, r.Header.GetRevision())
 	case interface{ GetHeader() *pb.ResponseHeader }:
 		l.result = fmt.Sprint("revision ", r.GetHeader().GetRevision())
@@ -137,6 +154,7 @@ func (l *link) observeWatch(r *pb.WatchResponse) {
 		}
 		l.emitOnDelivery(CallEvent, "watch event %s %s, revision %d%s",
 			last.Type, quote(last.Kv.GetKey()), last.Kv.GetModRevision(), more)
+		l.receipts[len(l.receipts)-1].Host = "" // the host has not acted
 	}
 }
 

@@ -12,9 +12,10 @@ type EventKind int
 const (
 	FaultEvent   EventKind = iota // a fault is injected or healed
 	ClusterEvent                  // a leader is elected
-	ErrorEvent                    // a call fails, a watch is canceled, or a lease expires
+	ErrorEvent                    // a call fails, or a watch is canceled
 	CallEvent                     // a call succeeds
 	NoteEvent                     // Logf
+	ExpiryEvent                   // a lease expires
 )
 
 // Event is one line of a timeline.
@@ -22,9 +23,14 @@ type Event struct {
 	At   time.Duration
 	Kind EventKind
 	Text string
+	// Host has made the call, or held the lease. Key is the first key that a call writes.
+	Host, Key string
+	// Unacknowledged marks a write of Key that took effect, but whose response a fault has replaced,
+	// lost or held back.
+	Unacknowledged bool
 }
 
-var eventLabels = [...]string{"FAULT", "raft", "error", "call", "log"}
+var eventLabels = [...]string{"FAULT", "raft", "error", "call", "log", "error"}
 
 // String formats the event without a newline.
 func (e Event) String() string {
@@ -38,5 +44,11 @@ func (c *Cluster) Logf(format string, args ...any) {
 }
 
 func (c *Cluster) emit(kind EventKind, format string, args ...any) {
-	c.config.Observe(Event{c.sim.World.Now() - c.worldStart, kind, fmt.Sprintf(format, args...)})
+	c.observe(Event{Kind: kind, Text: fmt.Sprintf(format, args...)})
+}
+
+// observe reports an event as happening now.
+func (c *Cluster) observe(e Event) {
+	e.At = c.sim.World.Now() - c.worldStart
+	c.config.Observe(e)
 }

@@ -156,6 +156,10 @@ func (c *Cluster) Heal(ctx context.Context) error {
 
 func (c *Cluster) heal() {
 	c.emit(FaultEvent, "heal all")
+	c.endFaults()
+}
+
+func (c *Cluster) endFaults() {
 	for _, s := range c.sim.Replicas {
 		healMember(s)
 	}

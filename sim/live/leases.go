@@ -1,6 +1,7 @@
 package live
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -38,7 +39,9 @@ func (t *leaseTracker) check(se *server) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.owners)) {
 		if _, exists := view.Lease(id); !exists {
-			se.cluster.emit(ErrorEvent, "lease %x of %s expires", id, t.owners[id].name)
+			host := t.owners[id].name
+			se.cluster.observe(Event{Kind: ExpiryEvent, Host: host,
+				Text: fmt.Sprintf("lease %x of %s expires", id, host)})
 			delete(t.owners, id)
 		}
 	}

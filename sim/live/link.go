@@ -30,7 +30,7 @@ type link struct {
 	response                  any
 	heldRequest, heldResponse *hold
 	// receipts are for the message that is being sent.
-	receipts []receipt
+	receipts []Event
 	// awaiting is the kind of the call's pending wait.
 	awaiting   call.Kind
 	linearized bool
@@ -38,6 +38,7 @@ type link struct {
 	failure failure
 	// summary describes the request for the timeline, and result the response.
 	summary, result string
+	key             string // as Event.Key
 }
 
 func (s *session) start(stream *frontend.Stream) {

@@ -83,7 +83,7 @@ func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...F
 		faults = DefaultFaults
 	}
 	// Latency lasts through all episodes, since a race needs no other fault.
-	if slices.Contains(faults, Latency) {
+	if slices.Contains(faults, Latency) && c.selected(1)[0] {
 		defer c.slowNetwork()()
 	}
 	faults = slices.DeleteFunc(slices.Clone(Faults), func(f Fault) bool {
@@ -100,6 +100,9 @@ func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...F
 		if !c.do(func() { e = drawEpisode(c.scheduleRand, faults) }) {
 			return ErrClosed
 		}
+		keep := c.selected(len(e.first) + len(e.last))
+		e.last = keptSteps(e.last, keep[len(e.first):])
+		e.first = keptSteps(e.first, keep)
 		remaining := d - planned - stepTimeout
 		quiet := min(e.quiet, remaining/2)
 		if err := wait(quiet); err != nil {
@@ -113,12 +116,42 @@ func (c *Cluster) InjectFaults(ctx context.Context, d time.Duration, faults ...F
 		if err := wait(stepTimeout); err != nil {
 			return err
 		}
-		c.do(c.heal)
+		if len(e.first)+len(e.last) > 0 {
+			c.do(c.heal)
+		} else {
+			c.do(c.endFaults) // a script may have injected some
+		}
 	}
 	if err := wait(d - planned); err != nil {
 		return err
 	}
 	return c.awaitHealthy(ctx)
+}
+
+// selected numbers the next n faults, and reports for each whether Config.Select keeps it.
+func (c *Cluster) selected(n int) []bool {
+	numbers := make([]int, n)
+	for i := range numbers {
+		numbers[i] = int(c.drawn.Add(1))
+	}
+	kept := numbers
+	if c.config.Select != nil {
+		kept = c.config.Select(slices.Clone(numbers))
+	}
+	keep := make([]bool, n)
+	for i, number := range numbers {
+		keep[i] = slices.Contains(kept, number)
+	}
+	return keep
+}
+
+func keptSteps(steps []step, keep []bool) (kept []step) {
+	for i, s := range steps {
+		if keep[i] {
+			kept = append(kept, s)
+		}
+	}
+	return kept
 }
 
 func (c *Cluster) runSteps(ctx context.Context, steps []step) {

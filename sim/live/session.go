@@ -16,7 +16,7 @@ type session struct {
 	batch  frontend.Batch
 	wakeAt port.Instant // of the pending timer; 0 if there is none
 	// receipts are for the responses in the pending output.
-	receipts []receipt
+	receipts []Event
 }
 
 func (se *server) accept(co *conn) *session {

@@ -50,8 +50,8 @@ func (r Result) String() string {
 	return strings.TrimSpace(summary + "\n" + r.Reason)
 }
 
-// maxSearchSteps is some seconds of search, beyond the time that is proportional to the history.
-const maxSearchSteps = 20_000_000
+// The search may take half a minute, and some more for a long history.
+const maxSearchSteps, stepsPerOperation = 20_000_000, 20
 
 // Check checks that the calls are linearizable, with their revisions, and that each watcher
 // received every event in order, up to its last one. Serializable reads and reads of old revisions
@@ -64,8 +64,8 @@ const maxSearchSteps = 20_000_000
 // of the calls succeeded.
 func (r *Recording) Check(ctx context.Context) Result {
 	prefix := sharedPrefix(r.history.Operations)
-	found := search.Check(ctx, r.history,
-		search.Options{MaxSteps: maxSearchSteps, Format: prefix.format})
+	found := search.Check(ctx, r.history, search.Options{MaxSteps: maxSearchSteps,
+		StepsPerOperation: stepsPerOperation, Format: prefix.format})
 	result := Result{Reason: found.Undecided, Reads: found.Reads, Writes: found.Writes,
 		Unknown: found.Unknown, Events: found.Events, Unanswered: r.unanswered()}
 	answered := found.Reads + found.Writes

@@ -13,7 +13,8 @@
 //
 // So a pass has a complete linearization, and a violation has a proof that none exists. A search
 // that reaches its limit is undecided. The limit counts steps, so a verdict is the same on every
-// machine.
+// machine. It is reached if about a hundred unanswered puts took effect, and only later versions
+// show it. A watcher or prev_kv avoids that.
 //
 // The keys must not exist before the history, which must have every write to them. A key with a
 // lease may expire at any time.
@@ -58,8 +59,9 @@ type History struct {
 
 // Options configure Check.
 type Options struct {
-	// MaxSteps limits the steps beyond a few for each operation.
-	MaxSteps int
+	// The search may take MaxSteps, and StepsPerOperation more for each operation and event. A
+	// step takes a few microseconds.
+	MaxSteps, StepsPerOperation int
 	// Format returns a request, a response, a KeyValue or an Event as one line.
 	Format func(proto.Message) string
 }
@@ -84,15 +86,12 @@ type Violation struct {
 	Draw func(io.Writer) error
 }
 
-// stepsPerOperation is how much each operation and event adds to Options.MaxSteps.
-const stepsPerOperation = 20
-
 // Check checks a history, which it does not change. It is undecided if ctx ends first.
 func Check(ctx context.Context, h History, o Options) Result {
 	c := &checker{ctx: ctx, history: h, format: o.Format, writers: map[int64]*step{}}
 	proof := c.buildTimeline()
 	if proof == nil {
-		c.stepsLeft = o.MaxSteps + stepsPerOperation*len(c.timeline)
+		c.stepsLeft = o.MaxSteps + o.StepsPerOperation*len(c.timeline)
 		proof = c.search()
 	}
 	switch {
@@ -126,6 +125,10 @@ type checker struct {
 	segments []*segment
 	// writers has the step that wrote each revision, including guesses.
 	writers map[int64]*step
+	// written are the revisions that the timeline writes, in order.
+	written []int64
+	// putAt has, for some other revisions, a key that a response shows to be put at it.
+	putAt   map[int64][]byte
 	watches []*watch
 
 	// contested are the keys that writes of unknown outcome may change, in order.

@@ -18,7 +18,8 @@ import (
 	"github.com/detcd/detcd/linearizability/search/searchtest"
 )
 
-var options = search.Options{MaxSteps: 2_000_000, Format: linearizability.FormatMessage}
+var options = search.Options{MaxSteps: 2_000_000, StepsPerOperation: 20,
+	Format: linearizability.FormatMessage}
 
 func check(t testing.TB, h search.History) search.Result {
 	return search.Check(t.Context(), h, options)

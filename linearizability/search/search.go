@@ -224,7 +224,7 @@ func (s *step) fixes(key []byte) bool {
 }
 
 // alternatives yields each guess that meets one of the needs, the likely ones first: recent writes
-// that are not used yet, at recent revisions. The proof depends on the guesses that are in the way.
+// that are not used yet. The proof depends on the guesses that are in the way.
 func (c *checker) alternatives(needs []need, proof *refutation) iter.Seq[*step] {
 	return func(yield func(*step) bool) {
 		for _, used := range []bool{false, true} {
@@ -251,19 +251,18 @@ func (c *checker) meet(n need, used bool, proof *refutation, yield func(*step) b
 			isUsed && !o.steps[0].isGuess() {
 			continue
 		}
-		for revision := n.until; revision > max(n.after, 1); revision-- {
+		// Most writes take effect soon after their call. But if any write may help, it is likely to
+		// be the key's last one.
+		from := max(n.after+1, c.earliestRevision(o.template.call))
+		for revision := range c.gaps(from, n.until, n.kind == anyWrite) {
 			c.stepsLeft--
 			if c.exhausted() {
 				return false
 			}
-			writer := c.writers[revision]
-			if writer != nil && !writer.isGuess() {
+			if key, shown := c.putAt[revision]; shown && !o.puts(key) {
 				continue
 			}
-			if o.template.call > c.deadline(revision) {
-				break
-			}
-			if writer != nil {
+			if writer := c.writers[revision]; writer != nil {
 				proof.dependOn(writer)
 				continue
 			}

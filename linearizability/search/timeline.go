@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -144,6 +145,7 @@ func (c *checker) buildTimeline() (proof *refutation) {
 		return cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.call, b.call))
 	})
 	proof = earlier(proof, c.checkRealTime())
+	c.written = slices.Sorted(maps.Keys(c.writers))
 	c.cutSegments()
 	return proof
 }
@@ -249,6 +251,44 @@ func (c *checker) deadline(revision int64) int64 {
 		return never
 	}
 	return c.timeline[i].deadline
+}
+
+// earliestRevision returns the first revision that a write sent at some time can have.
+func (c *checker) earliestRevision(call int64) int64 {
+	i := sort.Search(len(c.timeline), func(i int) bool { return c.timeline[i].deadline >= call })
+	if i == 0 {
+		return 2
+	}
+	return c.timeline[i-1].revision + 1
+}
+
+// gaps yields the revisions in [from, to] that no step of the timeline writes.
+func (c *checker) gaps(from, to int64, descending bool) iter.Seq[int64] {
+	return func(yield func(int64) bool) {
+		revision, direction := from, int64(1)
+		if descending {
+			revision = to
+			direction = -1
+		}
+		for ; from <= revision && revision <= to; revision += direction {
+			i, taken := slices.BinarySearch(c.written, revision)
+			if !taken {
+				if !yield(revision) {
+					return
+				}
+				continue
+			}
+			// In a run of consecutive revisions, each has the same distance from its index.
+			distance := revision - int64(i)
+			end := sort.Search(len(c.written), func(j int) bool {
+				return c.written[j]-int64(j) > distance || descending && c.written[j]-int64(j) == distance
+			})
+			if !descending {
+				end--
+			}
+			revision = c.written[end]
+		}
+	}
 }
 
 // segmentSteps is the length of a segment. Porcupine's memory grows with its square, and each guess

@@ -35,6 +35,16 @@ func (c *candidate) at(revision int64) *step {
 	return &s
 }
 
+// puts reports whether the candidate puts a key.
+func (c *candidate) puts(key []byte) bool {
+	for request := range c.template.parts() {
+		if put, isPut := request.(*pb.PutRequest); isPut && bytes.Equal(put.GetKey(), key) {
+			return true
+		}
+	}
+	return false
+}
+
 // contestedKey is a key that candidates may change.
 type contestedKey struct {
 	key []byte
@@ -199,18 +209,23 @@ func (c *checker) contestedIn(key, end []byte) []*contestedKey {
 }
 
 // inferRevisions adds a candidate to the timeline if a response shows a version that only it can
-// have written.
+// have written. It also fills putAt.
 func (c *checker) inferRevisions() {
+	c.putAt = map[int64][]byte{}
 	ambiguous := map[int64]bool{}
 	for _, s := range c.timeline {
-		for kv := range s.versionsShown() {
+		for kv, hasValue := range s.versionsShown() {
 			revision := kv.GetModRevision()
+			if c.writers[kv.GetCreateRevision()] == nil {
+				c.putAt[kv.GetCreateRevision()] = kv.GetKey()
+			}
 			if c.writers[revision] != nil || ambiguous[revision] || revision > s.revision {
 				continue
 			}
-			u := c.onlyAuthor(kv)
+			c.putAt[revision] = kv.GetKey()
+			u := c.onlyAuthor(kv, hasValue)
 			if u == nil || len(u.steps) > 0 || revision < 2 {
-				ambiguous[revision] = true
+				ambiguous[revision] = hasValue
 				continue
 			}
 			write := u.at(revision)
@@ -222,11 +237,12 @@ func (c *checker) inferRevisions() {
 	}
 }
 
-// onlyAuthor returns the candidate that may put a key's value, or nil if there is not exactly one.
-func (c *checker) onlyAuthor(kv *mvccpb.KeyValue) (author *candidate) {
+// onlyAuthor returns the candidate that may put a version, or nil if there is not exactly one.
+func (c *checker) onlyAuthor(kv *mvccpb.KeyValue, hasValue bool) (author *candidate) {
 	for _, k := range c.contestedIn(kv.GetKey(), nil) {
 		for _, o := range k.options {
-			if o.put == nil || !o.put.GetIgnoreValue() && !bytes.Equal(o.put.Value, kv.GetValue()) {
+			if o.put == nil ||
+				hasValue && !o.put.GetIgnoreValue() && !bytes.Equal(o.put.Value, kv.GetValue()) {
 				continue
 			}
 			if author != nil {
@@ -238,14 +254,15 @@ func (c *checker) onlyAuthor(kv *mvccpb.KeyValue) (author *candidate) {
 	return author
 }
 
-// versionsShown yields the versions that a step's response shows with their values.
-func (s *step) versionsShown() iter.Seq[*mvccpb.KeyValue] {
-	return func(yield func(*mvccpb.KeyValue) bool) {
-		each := func(kvs ...*mvccpb.KeyValue) bool {
+// versionsShown yields the versions in a step's response, and whether they have their values.
+func (s *step) versionsShown() iter.Seq2[*mvccpb.KeyValue, bool] {
+	return func(yield func(*mvccpb.KeyValue, bool) bool) {
+		show := func(hasValue bool, kvs []*mvccpb.KeyValue) bool {
 			return !slices.ContainsFunc(kvs, func(kv *mvccpb.KeyValue) bool {
-				return kv != nil && !yield(kv)
+				return kv != nil && !yield(kv, hasValue)
 			})
 		}
+		each := func(kvs ...*mvccpb.KeyValue) bool { return show(true, kvs) }
 		for _, event := range s.events {
 			if !each(event.GetPrevKv()) || event.GetType() == mvccpb.Event_PUT && !each(event.Kv) {
 				return
@@ -255,9 +272,7 @@ func (s *step) versionsShown() iter.Seq[*mvccpb.KeyValue] {
 			more := true
 			switch r := request.(type) {
 			case *pb.RangeRequest:
-				if !r.GetKeysOnly() && s.readsNow(r) {
-					more = each(response.(*pb.RangeResponse).GetKvs()...)
-				}
+				more = !s.readsNow(r) || show(!r.GetKeysOnly(), response.(*pb.RangeResponse).GetKvs())
 			case *pb.PutRequest:
 				more = !r.GetPrevKv() || each(response.(*pb.PutResponse).GetPrevKv())
 			case *pb.DeleteRangeRequest:

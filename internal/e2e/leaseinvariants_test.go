@@ -268,6 +268,6 @@ func (p *leaseInvariants) judge(markers []markerSeen) {
 	// All clocks are one here. What they are read with may still differ by a little.
 	if v := leases.Check(committed, judged, nil,
 		leases.Bounds{Drift: 100, Now: p.now()}); v != nil {
-		p.t.Error(told(v))
+		p.t.Errorf("%.3000s", v.Error()) // values are long
 	}
 }

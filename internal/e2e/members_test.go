@@ -89,14 +89,15 @@ func TestMembers_AllAreReplacedUnderLoad(t *testing.T) {
 	if full {
 		clients, pause = 200, 100*time.Millisecond
 	}
-	h, w := newHistorian(t), newWorkload(t, "requests")
+	r, w := newRegisters(), newWorkload(t, "requests")
 	for i := range clients {
-		client, err := clientv3.New(clientv3.Config{Endpoints: endpoints(s.members), TLS: s.members[0].tls, AutoSyncInterval: time.Second, Logger: zap.NewNop()})
+		client, err := clientv3.New(clientv3.Config{Endpoints: endpoints(s.members), TLS: s.members[0].tls, AutoSyncInterval: time.Second, Logger: zap.NewNop(),
+			DialOptions: r.DialOptions(fmt.Sprint("client ", i))})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { client.Close() })
-		step := h.client(client, i, i%(clients/5))
+		step := r.step(client, i, i%(clients/5))
 		w.loop(func(ctx context.Context) error {
 			time.Sleep(pause)
 			return step(ctx)
@@ -136,7 +137,7 @@ func TestMembers_AllAreReplacedUnderLoad(t *testing.T) {
 	}
 	w.awaitSteps(some)
 	w.stop()
-	h.judge()
+	r.check(t)
 	equalMembers(t, s.cluster, nil)
 }
 

@@ -173,9 +173,9 @@ func (j *journal) finishWrites() error {
 }
 
 // check replays the writes on the model, which must reproduce each response at its revision. These
-// revisions and those of the operations in others must be consistent with real time.
-func (j *journal) check(others linearizability.History) ([]linearizability.Applied, error) {
-	if v := requests.CheckRevisions(slices.Concat(j.history.ops, others)); v != nil {
+// revisions must be consistent with real time.
+func (j *journal) check() ([]linearizability.Applied, error) {
+	if v := requests.CheckRevisions(j.history.ops); v != nil {
 		return nil, v
 	}
 	slices.SortFunc(j.log, func(a, b linearizability.Applied) int {

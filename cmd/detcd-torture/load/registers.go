@@ -1,46 +1,42 @@
 package load
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
-	"slices"
-	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
-	"github.com/detcd/detcd/linearizability/requests"
 )
 
-// All clients contend for one register, and move to the next after registerRequests: each write
-// with an unknown outcome doubles Porcupine's search.
-const registerClients, registerRequests = 5, 30
+const registerClients, registerKeys = 5, 2
 
-// registers are single keys whose clients never retry a request.
-type registers struct {
-	history  history
-	requests atomic.Int64
-}
+// registers are a few keys whose clients contend, and never retry a request.
+type registers struct{ recorder *linearizability.Recorder }
 
 func startRegisters(p *Phase) *registers {
-	r := new(registers)
+	r := &registers{linearizability.NewRecorder()}
 	for number := range registerClients {
-		var version int64 // the last that the client has read
+		name := fmt.Sprint("client ", number)
+		var versions [registerKeys]int64 // the last that the client has read
 		p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
-			key := numberedKey(p.prefix("reg"), int(r.requests.Add(1)/registerRequests))
-			request := c.randomRegisterRequest(key, version)
-			call := p.timestamp()
-			resp, err := sendKV(ctx, c.conn, request)
-			if err != nil {
-				resp = nil
-			}
+			i := c.rand.IntN(registerKeys)
+			request := c.randomRegisterRequest(numberedKey(p.prefix("reg"), i), versions[i])
+			short := abbreviateValues(proto.Clone(request))
+			resp, err := r.recorder.Call(name, short, func() (proto.Message, error) {
+				resp, err := sendKV(ctx, c.conn, request)
+				if err != nil {
+					return nil, err
+				}
+				return abbreviateValues(resp), nil
+			})
 			if got, ok := resp.(*pb.RangeResponse); ok && len(got.Kvs) > 0 {
-				version = got.Kvs[0].Version
+				versions[i] = got.Kvs[0].Version
 			}
-			r.history.add(p.World, number, call, request, resp)
 			return err
 		})
 	}
@@ -68,25 +64,23 @@ func (c *client) randomRegisterRequest(key []byte, version int64) proto.Message 
 
 // NotLinearizable is the error for an operation history that Porcupine cannot linearize.
 type NotLinearizable struct {
-	*linearizability.Violation
+	error
 	// Draw writes Porcupine's visualization as HTML.
 	Draw func(io.Writer) error
 }
 
+// check returns the number of successful requests, as linearized or undecided. Only a phase whose
+// faults failed most requests may be undecided.
 func (r *registers) check() (ordered, undecided int, _ error) {
-	h := r.history.ops
-	slices.SortFunc(h, func(a, b linearizability.Operation) int {
-		return cmp.Compare(a.Call, b.Call)
-	})
-	register := func(i int) string {
-		if txn, ok := h[i].Request.(*pb.TxnRequest); ok {
-			return string(txn.Compare[0].Key)
-		}
-		return string(h[i].Request.(interface{ GetKey() []byte }).GetKey())
+	result := r.recorder.Recording().Check(context.Background())
+	answered := result.Reads + result.Writes
+	switch {
+	case result.Verdict == linearizability.Passed:
+		return answered, 0, nil
+	case result.Verdict == linearizability.Violated:
+		return 0, 0, &NotLinearizable{errors.New(result.String()), result.Visualize}
+	case result.Unknown < answered:
+		return 0, 0, errors.New(result.String())
 	}
-	report, v := requests.CheckPorcupine(h, register, OpTimeout)
-	if v != nil {
-		return 0, 0, &NotLinearizable{v, report.Visualize}
-	}
-	return report.Checked, report.Undecided + report.Skipped, nil
+	return 0, answered, nil
 }

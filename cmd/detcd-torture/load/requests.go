@@ -107,22 +107,18 @@ func (c *client) randomCompare(key, end []byte) []*pb.Compare {
 		TargetUnion: &pb.Compare_Value{Value: []byte{pick[byte](c, 0, 128, 255)}}}}
 }
 
-// history is an operation history with abbreviated values.
+// history has the journal's completed requests, with abbreviated values.
 type history struct {
 	mu  sync.Mutex
 	ops linearizability.History
 }
 
-// add records a request that was first sent at timestamp call. resp is nil if there was no
-// response.
+// add records a request that was first sent at timestamp call.
 func (h *history) add(w *World, client int, call uint64, request, resp proto.Message) {
 	// The responding process is unknown, so each operation gets its own incarnation.
 	o := linearizability.Operation{Client: client, Call: call, Incarnation: call,
-		Return: linearizability.Never}
-	if resp != nil {
-		o.Return, o.Outcome, o.Response = w.timestamp(), linearizability.Succeeded, abbreviateValues(resp)
-	}
-	o.Request = abbreviateValues(proto.Clone(request))
+		Return: w.timestamp(), Outcome: linearizability.Succeeded,
+		Request: abbreviateValues(proto.Clone(request)), Response: abbreviateValues(resp)}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops = append(h.ops, o)

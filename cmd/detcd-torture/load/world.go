@@ -182,14 +182,10 @@ func (p *Phase) Check() (checked CheckCounts, err error) {
 	if err != nil {
 		return checked, err
 	}
-	if checked.Undecided > checked.Ordered {
-		return checked, fmt.Errorf("porcupine gave up on %d requests, and linearized only %d: "+
-			"too many got no response", checked.Undecided, checked.Ordered)
-	}
 	if err := p.journal.finishWrites(); err != nil {
 		return checked, err
 	}
-	log, err := p.journal.check(p.registers.history.ops)
+	log, err := p.journal.check()
 	checked.Answers = len(p.journal.history.ops)
 	if err != nil {
 		return checked, err

@@ -30,8 +30,8 @@ var (
 		"`detcdutl export`")
 	// ErrRootOnly rejects users without the root role while Following.RootOnly is set.
 	ErrRootOnly = status.Error(codes.PermissionDenied, "detcd: this shadow serves only the root "+
-		"role, as its source may have a member with etcd 3.4, which does not report changes of "+
-		"users. Until the promotion, send this request to the source")
+		"role, as its users may be outdated: the source sends no snapshot, or may have a member "+
+		"with etcd 3.4. Until the promotion, send this request to the source")
 	// ErrCopying rejects reads on a shadow whose initial copy is incomplete.
 	ErrCopying = status.Error(codes.Unavailable,
 		"detcd: this shadow is still copying its source; `detcdctl follow status` shows the "+

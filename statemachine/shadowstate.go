@@ -31,8 +31,8 @@ type Following struct {
 	Compared           bool
 	// Users identifies the state of the source's users and roles that was copied.
 	Users logentry.UsersMark
-	// RootOnly is set while the source's users may change unnoticed. Only users with the root
-	// role are then served.
+	// RootOnly is set while the source has authentication, and the copy of its users may be
+	// outdated. Only users with the root role are then served.
 	RootOnly bool
 	// LastHash is the ChangesHash of the newest revision.
 	LastHash uint64

@@ -78,8 +78,6 @@ type Leader struct {
 	reported []string // recent errors; see reportErrors
 	// usersSyncedAt is when a snapshot was last read for users. None is before usersPausedUntil.
 	usersSyncedAt, usersPausedUntil port.Instant
-	// outdatedUsers identifies the last users that a download has failed to replace, or is nil.
-	outdatedUsers *logentry.UsersMark
 	// ttlsMissed is set from a failed request for a key's TTL until the source responds again.
 	ttlsMissed bool
 	// copying is the snapshot being copied. It is nil while the lane reads it.

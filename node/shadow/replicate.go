@@ -73,6 +73,10 @@ func (l *Leader) closeStalledWatches() {
 // replicate opens a watch, copies a snapshot if needed, and then proposes events until an error
 // occurs. The watch is opened first, so that it does not fall behind during the copy.
 func (l *Leader) replicate(done func(error)) {
+	if unprotected(l.state()) {
+		done(errUnprotected)
+		return
+	}
 	finish := func(err error) {
 		l.closeWatch()
 		done(err)
@@ -171,8 +175,8 @@ func (w *watchReplicator) next() {
 		return
 	}
 	if c, ok := w.nextBatch(w.PieceBytes); ok {
-		if f.Phase != logentry.Copying && w.usersOutdated() {
-			w.done(errUsersOutdated)
+		if unprotected(f) {
+			w.done(errUnprotected)
 			return
 		}
 		r := &logentry.Follow{Kind: logentry.FollowChanges, Changes: c, Leases: w.newLeases(v, &c)}

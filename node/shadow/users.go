@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/internal/mark"
+	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
@@ -25,7 +26,7 @@ func (l *Leader) pollUsers(done func(error)) {
 	if l.reportsAuthRevision() {
 		callOrFail(l.client, endpoint, &pb.AuthStatusRequest{}, done, func(r *pb.AuthStatusResponse) {
 			if usersMarkOf(r.GetEnabled(), r.GetAuthRevision()) != l.state().Users {
-				l.refreshChangedUsers(step, done)
+				l.refreshChangedUsers(step, r.GetEnabled(), done)
 				return
 			}
 			l.setRootOnly(false, done)
@@ -40,7 +41,8 @@ func (l *Leader) pollUsers(done func(error)) {
 				return
 			}
 			finish := func(later error) { done(cmp.Or(later, err)) }
-			l.setRootOnly(true, then(done, func() { l.pollUsersOfOldSource(step, endpoint, finish) }))
+			l.setRootOnly(l.state().RootOnly || l.state().Users.Enabled,
+				then(done, func() { l.pollUsersOfOldSource(step, endpoint, finish) }))
 		})
 	})
 }
@@ -86,31 +88,32 @@ func (l *Leader) pollUsersOfOldSource(step uint64, endpoint string, done func(er
 	default:
 		l.fetchAuthEnabled(endpoint, done, func(enabled bool) {
 			if !enabled {
-				done(nil)
+				l.setRootOnly(false, done)
 				return
 			}
-			l.refreshChangedUsers(step, done)
+			l.refreshChangedUsers(step, true, done)
 		})
 	}
 }
 
-var errUsersOutdated = errors.New("no keys are copied while the source's changed users cannot be " +
-	"read, as a deleted user would see them. Check that the source can send a snapshot")
+var errUnprotected = errors.New("no keys are copied, as the source has enabled authentication, " +
+	"and its users cannot be read. Check that the source can send a snapshot")
 
-// refreshChangedUsers is refreshUsers for users that are known to be outdated.
-func (l *Leader) refreshChangedUsers(step uint64, done func(error)) {
-	outdated := l.state().Users
+// refreshChangedUsers is refreshUsers for users that are known to be outdated. If that fails, and
+// the source has authentication, a deleted user must not see its later writes.
+func (l *Leader) refreshChangedUsers(step uint64, authEnabled bool, done func(error)) {
 	l.refreshUsers(step, func(err error) {
-		if err != nil {
-			l.outdatedUsers = &outdated
+		if err == nil {
+			done(nil)
+			return
 		}
-		done(err)
+		l.setRootOnly(authEnabled, func(error) { done(err) }) // the next round retries
 	})
 }
 
-// usersOutdated reports whether the shadow still has users that it has failed to replace.
-func (l *Leader) usersOutdated() bool {
-	return l.outdatedUsers != nil && *l.outdatedUsers == l.state().Users
+// unprotected reports whether a shadow should serve only root, but has no authentication yet.
+func unprotected(f *statemachine.Following) bool {
+	return f.RootOnly && !f.Users.Enabled && f.Phase != logentry.Copying
 }
 
 // refreshUsers is syncUsers, unless it is too soon, or a backlog's snapshot will bring the users.

@@ -72,7 +72,7 @@ func TestUsers_OnlyRootIsServedWhileChangesGoUnnoticed(t *testing.T) {
 
 // The third member is down or not listed, and may run etcd 3.4. The cluster version decides.
 func TestUsers_OfASourceWithASilentMember(t *testing.T) {
-	for version, rootOnly := range map[string]bool{"3.4.0": true, "3.5.0": false} {
+	for version, old := range map[string]bool{"3.4.0": true, "3.5.0": false} {
 		for _, listed := range []bool{false, true} {
 			r := newRigAt(t, format.GuardedShadows, "a", "b", "c")
 			r.version = "3.5.36"
@@ -90,7 +90,7 @@ func TestUsers_OfASourceWithASilentMember(t *testing.T) {
 				}
 			}
 			r.following()
-			if r.state().RootOnly != rootOnly || (polls == 0) != rootOnly || r.snapshots != 1 {
+			if (polls == 0) != old || r.snapshots != 1 {
 				t.Errorf("cluster version %s, listed: %v: %d polls and %d snapshots lead to %+v",
 					version, listed, polls, r.snapshots, r.state())
 			}
@@ -122,18 +122,36 @@ func databaseOfVersion(t *testing.T, version string) []byte {
 	return content
 }
 
-// The rig's source fails every snapshot.
-func TestUsers_NoKeysArriveWhileChangedOnesCannotBeRead(t *testing.T) {
-	for _, changed := range []bool{false, true} {
+// The rig's source fails every snapshot. A shadow that pauses may fall behind a compaction, so it
+// does that only if nothing else protects the keys.
+func TestUsers_KeysStayProtectedWhileChangedOnesCannotBeRead(t *testing.T) {
+	for name, c := range map[string]struct{ before, after, rootOnly, copies bool }{
+		"no authentication": {copies: true},
+		"authentication":    {before: true, after: true, rootOnly: true, copies: true},
+		"newly enabled":     {after: true, rootOnly: true},
+	} {
 		r := newRigAt(t, format.GuardedShadows, "a").following()
-		if changed {
-			r.auth, r.authRevision = true, 6
-		}
+		r.must(logentry.Follow{Kind: logentry.FollowUsers, Step: r.state().Step,
+			Auth: logentry.ImportedAuth{Enabled: c.before, Revision: 5,
+				Users: []*authpb.User{{Name: []byte("root"), Roles: []string{"root"}}}}})
+		r.auth, r.authRevision = c.after, 6
 		r.pass(time.Minute)
 		r.deliver("secret", 0)
 		r.pass(time.Second)
-		if copied := r.View().Revision() == r.head; copied == changed {
-			t.Errorf("the users have changed: %v; the key is copied: %v", changed, copied)
+		if copied := r.View().Revision() == r.head; copied != c.copies ||
+			r.state().RootOnly != c.rootOnly {
+			t.Errorf("%s: the key is copied: %v, in %+v", name, copied, r.state())
+		}
+		watches := len(r.feeds)
+		r.reelect(false)
+		r.pass(time.Minute)
+		if opened := len(r.feeds) > watches; opened != c.copies {
+			t.Errorf("%s: a new leader opens a watch: %v", name, opened)
+		}
+		r.auth, r.authRevision = c.before, 5
+		r.pass(time.Minute)
+		if r.state().RootOnly || len(r.feeds) == watches {
+			t.Errorf("%s: it does not resume: %+v", name, r.state())
 		}
 	}
 }

@@ -114,6 +114,12 @@ func (c *Cluster) After(d time.Duration, fn func()) { c.World.After(d, world.Fau
 // MaxEvents limits the events of a run. The longest have several hundred thousand.
 const MaxEvents = 10_000_000
 
+// eventLimit raises MaxEvents for a run that was chosen to be large and long. A member has a few
+// hundred events per second.
+func (c *Cluster) eventLimit() uint64 {
+	return max(MaxEvents, uint64(c.Setup.Members)*uint64(c.Setup.FaultPhase/time.Millisecond))
+}
+
 // Advance runs events until a time, until cond holds, or until the run fails. It reports whether
 // cond holds.
 func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
@@ -124,9 +130,9 @@ func (c *Cluster) Advance(until time.Duration, cond func() bool) bool {
 		switch {
 		case c.Until > 0 && c.World.Now() > c.Until:
 			c.Failf("broken off", "the run has reached its time limit of %v", c.Until)
-		case c.World.Count() > MaxEvents:
+		case c.World.Count() > c.eventLimit():
 			c.Failf("liveness", "more than %d events in %v: the members are in a livelock",
-				uint64(MaxEvents), c.World.Now())
+				c.eventLimit(), c.World.Now())
 		case !c.World.Step(until):
 			return false
 		default:

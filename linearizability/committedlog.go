@@ -99,16 +99,6 @@ func NewCommittedLog(log []Applied, firstApplied func(index uint64) Timestamp) *
 // Log returns the log, indexed by position.
 func (t *CommittedLog) Log() []Applied { return t.log }
 
-// Succeeded returns the log without the failed requests.
-func (t *CommittedLog) Succeeded() (log []Applied) {
-	for pos, a := range t.log {
-		if t.results[pos].response != nil {
-			log = append(log, a)
-		}
-	}
-	return log
-}
-
 // AppliedAt returns when the first member applied the request at pos.
 func (t *CommittedLog) AppliedAt(pos int) Timestamp { return t.appliedAt[pos] }
 

@@ -28,7 +28,7 @@ func TestOverrides_NineMembersWithPartitions(t *testing.T) {
 	if r.Members != 9 || len(injected) != 2 || injected["crash"] == 0 || injected["partition"] == 0 {
 		t.Errorf("%s: the faults are %v", r.Line(), injected)
 	}
-	if c := &r.Counts; c.FaultMillis != 40_000 || c.IdleFaultMillis > 2000 || c.Judged == 0 {
+	if c := &r.Counts; c.FaultMillis != 40_000 || c.IdleFaultMillis > 2000 || c.PorcupineChecked == 0 {
 		t.Errorf("%d ms of faults, %d without requests", c.FaultMillis, c.IdleFaultMillis)
 	}
 	clients := map[string]bool{}

@@ -183,7 +183,7 @@ func TestSimulate_SeedsAreLinearizable(t *testing.T) {
 		runs = append(runs, firstRuns(kind, 2)...)
 	}
 	var sum sim.Totals
-	if simulateAll(t, runs, &sum); sum.Counts.Judged == 0 {
+	if simulateAll(t, runs, &sum); sum.Counts.PorcupineChecked == 0 {
 		t.Error("no request was checked for linearizability")
 	}
 }
@@ -253,7 +253,7 @@ func TestSimulate_SeedsKeepAllInvariantsAndReachEverything(t *testing.T) {
 		{"followers sent old entries of the log", sum.Counts.LogsSent},
 		{"members away under load", sum.Counts.Lags}, {"members away under load that needed a snapshot", sum.Counts.LagSnapshots},
 		{"changes of leader", sum.Counts.Leaders}, {"unknown outcomes", sum.Counts.Unknown}, {"refused requests", sum.Counts.Refused},
-		{"requests judged", sum.Counts.Judged}, {"events told to watchers", sum.Counts.WatchEvents},
+		{"requests judged", sum.Counts.PorcupineChecked}, {"events told to watchers", sum.Counts.WatchEvents},
 		{"renewals of leases", sum.Counts.Renewed},
 		{"calls as bytes", sum.Counts.HTTP2Calls}, {"calls whose connection was lost", sum.Counts.HTTP2CallsLost},
 		{"streams as bytes", sum.Counts.ByteStreams}, {"connections that members have ended in good order", sum.Counts.GoAways},

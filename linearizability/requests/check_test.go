@@ -2,10 +2,8 @@ package requests_test
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -43,8 +41,6 @@ func logOf(h ...Operation) (log []Applied) {
 	return log
 }
 
-func onePart(int) string { return "a" }
-
 // check runs all checks over a finished history and returns the first violation.
 func check(t testing.TB, log []Applied, h History) *Violation {
 	t.Helper()
@@ -54,16 +50,11 @@ func check(t testing.TB, log []Applied, h History) *Violation {
 	if v := CheckRevisions(h); v != nil {
 		return v
 	}
-	for _, told := range []History{h, ResolveUnknown(log, h)} {
-		report, v := CheckPorcupine(told, onePart, 10*time.Second)
-		if v != nil {
-			return v
-		}
-		if report.Undecided > 0 {
-			t.Fatalf("porcupine left %d operations undecided", report.Undecided)
-		}
+	report, v := CheckPorcupine(h)
+	if report.Undecided {
+		t.Fatal("porcupine is undecided")
 	}
-	return nil
+	return v
 }
 
 func TestAnomaliesAreFound(t *testing.T) {
@@ -84,7 +75,7 @@ func TestAnomaliesAreFound(t *testing.T) {
 		{"a write applied twice", append(logOf(w1), Applied{Index: 5, Request: logOf(w1)[0].Request}),
 			History{w1, getOp(2, 5, 6, 4, "k", "one", 3, 2, 3)}, "linearizability", true},
 		{"a value nobody wrote", logOf(w1), History{w1, getOp(2, 5, 6, 4, "k", "three", 2, 1, 2)}, "linearizability", true},
-		{"two at one place", logOf(w1), History{w1, putOp(2, 1, 2, 4, "k", "one", 2)}, "linearizability", false},
+		{"two at one place", logOf(w1), History{w1, putOp(2, 1, 2, 4, "k", "one", 2)}, "linearizability", true},
 		{"a wrong revision", logOf(w1), History{putOp(1, 1, 2, 4, "k", "one", 7)}, "linearizability", false},
 		{"answered from nowhere", logOf(w1), History{putOp(1, 1, 2, 0, "k", "one", 2)}, "linearizability", false},
 	} {
@@ -93,7 +84,7 @@ func TestAnomaliesAreFound(t *testing.T) {
 			if (v != nil) != (c.witness != "") || v != nil && !strings.Contains(v.Invariant, c.witness) {
 				t.Errorf("the witness says %v, want %q", v, c.witness)
 			}
-			report, v := CheckPorcupine(c.history, onePart, 10*time.Second)
+			report, v := CheckPorcupine(c.history)
 			if (v != nil) != c.search {
 				t.Errorf("porcupine says %v, want a violation: %v", v, c.search)
 			}
@@ -102,8 +93,8 @@ func TestAnomaliesAreFound(t *testing.T) {
 				if err := report.Visualize(&page); err != nil || page.Len() == 0 {
 					t.Errorf("no picture: %v", err)
 				}
-			} else if report.Checked != len(c.history) {
-				t.Errorf("judged %d of %d", report.Checked, len(c.history))
+			} else if report.Responses != len(c.history) {
+				t.Errorf("judged %d of %d", report.Responses, len(c.history))
 			}
 		})
 	}
@@ -116,12 +107,12 @@ func TestUnknownWritesMayOrMayNotHappen(t *testing.T) {
 		{unknown, getOp(2, 5, 6, 4, "k", "one", 2, 1, 2)},
 		{unknown, getOp(2, 5, 6, 3, "k", "", 0, 0, 1), getOp(2, 7, 8, 4, "k", "one", 2, 1, 2)},
 	} {
-		if _, v := CheckPorcupine(h, onePart, 10*time.Second); v != nil {
+		if _, v := CheckPorcupine(h); v != nil {
 			t.Errorf("%v", v)
 		}
 	}
 	h := History{unknown, getOp(2, 5, 6, 4, "k", "one", 2, 1, 2), getOp(2, 7, 8, 3, "k", "", 0, 0, 1)}
-	if _, v := CheckPorcupine(h, onePart, 10*time.Second); v == nil {
+	if _, v := CheckPorcupine(h); v == nil {
 		t.Error("a write that was seen vanished, and nobody noticed")
 	}
 }
@@ -264,20 +255,4 @@ func TestWrongAnswersAreFound(t *testing.T) {
 			rt.Fatalf("operation %d was answered %v, and nobody noticed", i, wrong)
 		}
 	})
-}
-
-func TestPorcupineChecksTheBeginningOfLongHistories(t *testing.T) {
-	var h History
-	for i := range 1200 {
-		h = append(h, putOp(1, uint64(2*i+1), uint64(2*i+2), uint64(i+4), "k", fmt.Sprint(i), int64(i+2)))
-	}
-	report, v := CheckPorcupine(h, onePart, 10*time.Second)
-	if v != nil || report.Checked < 400 || report.Checked == len(h) {
-		t.Fatalf("judged %d of %d: %v", report.Checked, len(h), v)
-	}
-	h[100].Response.(*pb.PutResponse).PrevKv = nil
-	h[100].Request.(*pb.PutRequest).PrevKv = true
-	if _, v := CheckPorcupine(h, onePart, 10*time.Second); v == nil {
-		t.Fatal("an answer in the beginning that can't be explained goes unnoticed")
-	}
 }

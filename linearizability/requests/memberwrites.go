@@ -12,16 +12,13 @@ const MemberClient = -1
 
 // WithMemberWrites returns h plus one operation for each logged write that a member made itself,
 // for a lease expiry or a lock or election call. The search needs them to explain the changes to
-// keys. Their responses come from t; without those, the search would try every possible effect and
-// not finish. Each has its log position. It begins once all earlier writes were called, and returns
-// when the first member applied it.
+// keys. Their responses come from t. Each has its log position. It begins once all earlier writes
+// were called, and returns when the first member applied it.
 //
 // A write that may be a client's request of unknown outcome is not added, unless it is a lease
 // revocation or a compaction marked as a member's own.
 //
 // The result is only for CheckPorcupine: CheckWitness would check the log against itself.
-// ResolveUnknown may run before or after. An added operation belongs to its keys' group, so a
-// lock's keys must share a group with the transactions that they fence.
 func WithMemberWrites(
 	t *linearizability.CommittedLog, h linearizability.History,
 ) linearizability.History {

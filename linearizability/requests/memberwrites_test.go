@@ -13,7 +13,7 @@ import (
 	. "github.com/detcd/detcd/linearizability/requests"
 )
 
-// A lease takes keys of two groups with it, which no client asked for.
+// A lease takes two keys with it, which no client asked for.
 func TestTheSearchKnowsOfLeasesThatEnd(t *testing.T) {
 	requests := []proto.Message{&pb.LeaseGrantRequest{ID: 7, TTL: 5}, LeasedPut("a/1", 7), LeasedPut("b/1", 7), Put("a/2", "stays")}
 	_, h := replay(t, requests...)
@@ -30,44 +30,28 @@ func TestTheSearchKnowsOfLeasesThatEnd(t *testing.T) {
 		return Operation{Call: call, Return: call + 1, Index: 8, Outcome: Succeeded, Request: &pb.RangeRequest{Key: []byte(key), RangeEnd: []byte(end)}, Response: resp}
 	}
 	all := append(h, read(1000, "a/", "a0", 1), read(1002, "b/", "b0"))
-	group := func(h History) func(int) string {
-		return func(i int) string {
-			switch r := h[i].Request.(type) {
-			case *pb.PutRequest:
-				return string(r.Key[:1])
-			case *pb.RangeRequest:
-				return string(r.Key[:1])
-			}
-			t.Errorf("asked for the group of %v", h[i].Request)
-			return ""
-		}
-	}
 	if v := CheckWitness(log, all); v != nil {
 		t.Fatalf("the witness: %v", v)
-	}
-	if _, v := CheckPorcupine(all, group(all), longEnough); v == nil {
-		t.Error("keys vanish, and the search finds nothing wrong without knowing why")
 	}
 	served := WithMemberWrites(committedLog, all)
 	if len(served) != len(all)+1 || served[len(all)].Client != MemberClient || served[len(all)].Return != ApplyTime(8).Stamp {
 		t.Fatalf("added: %v", served[len(all):])
 	}
-	for _, told := range []History{served, ResolveUnknown(log, served)} {
-		if report, v := CheckPorcupine(told, group(told), longEnough); v != nil || report.Undecided > 0 {
-			t.Errorf("the search, knowing why: %v", v)
-		}
+	report, v := CheckPorcupine(served)
+	if v != nil || report.Undecided {
+		t.Errorf("%+v, %v", report, v)
 	}
-	report, _ := CheckPorcupine(served, group(served), longEnough)
 	byClients := slices.DeleteFunc(slices.Clone(all), func(o Operation) bool {
 		_, isGrant := o.Request.(*pb.LeaseGrantRequest)
 		return isGrant
 	})
-	if report.Responses != len(byClients) || report.Checked <= report.Responses {
+	if report.Responses != len(byClients) {
 		t.Errorf("clients got %d responses, and the report is %+v", len(byClients), report)
 	}
 	late := WithMemberWrites(committedLog, append(all, Operation{Call: 1010, Return: 1011, Index: 8, Outcome: Succeeded,
-		Request: &pb.RangeRequest{Key: []byte("b/1")}, Response: &pb.RangeResponse{Count: 1, Kvs: []*mvccpb.KeyValue{leasedKV("b/1", 7)}}}))
-	if _, v := CheckPorcupine(late, group(late), longEnough); v == nil {
+		Request: &pb.RangeRequest{Key: []byte("b/1")}, Response: &pb.RangeResponse{Header: at(5),
+			Count: 1, Kvs: []*mvccpb.KeyValue{leasedKV("b/1", 7)}}}))
+	if _, v := CheckPorcupine(late); v == nil {
 		t.Error("a key outlives its lease, and the search finds nothing wrong")
 	}
 }
@@ -76,10 +60,13 @@ func TestTheSearchKnowsOfLeasesThatEnd(t *testing.T) {
 func TestTheSearchKnowsOfLeasesThatAreRevoked(t *testing.T) {
 	_, h := replay(t, Put("a", ""), &pb.RangeRequest{Key: []byte("a")})
 	h[0].Request, h[1].Response.(*pb.RangeResponse).Kvs[0].Lease = LeasedPut("a", 7), 7
-	empty := Operation{Call: 20, Return: 21, Outcome: Succeeded, Request: &pb.RangeRequest{Key: []byte("a")}, Response: &pb.RangeResponse{}}
+	empty := Operation{Call: 20, Return: 21, Outcome: Succeeded, Request: &pb.RangeRequest{Key: []byte("a")}, Response: &pb.RangeResponse{Header: at(3)}}
 	full := h[1]
 	full.Call, full.Return = 30, 31
-	revoke := Operation{Call: 10, Return: 11, Outcome: Succeeded, Request: &pb.LeaseRevokeRequest{ID: 7}, Response: &pb.LeaseRevokeResponse{}}
+	full.Response.(*pb.RangeResponse).Header = at(3)
+	h[1].Response = proto.Clone(full.Response)
+	h[1].Response.(*pb.RangeResponse).Header = at(2)
+	revoke := Operation{Call: 10, Return: 11, Outcome: Succeeded, Request: &pb.LeaseRevokeRequest{ID: 7}, Response: &pb.LeaseRevokeResponse{Header: at(3)}}
 	lost := Operation{Call: 10, Return: Never, Request: revoke.Request}
 	for _, c := range []struct {
 		name string
@@ -91,13 +78,14 @@ func TestTheSearchKnowsOfLeasesThatAreRevoked(t *testing.T) {
 		{"it may have happened", History{h[0], h[1], lost, empty}, true},
 		{"it may not", History{h[0], h[1], lost, full}, true},
 		{"it can't be undone", History{h[0], h[1], lost, empty, full}, false},
-		{"another lease's end does not matter", History{h[0], h[1], {Call: 10, Return: 11, Outcome: Succeeded, Request: &pb.LeaseRevokeRequest{ID: 8}}, empty}, false},
 	} {
-		if _, v := CheckPorcupine(c.h, onePart, longEnough); (v == nil) != c.fine {
+		if _, v := CheckPorcupine(c.h); (v == nil) != c.fine {
 			t.Errorf("%s: %v", c.name, v)
 		}
 	}
 }
+
+func at(revision int64) *pb.ResponseHeader { return &pb.ResponseHeader{Revision: revision} }
 
 func leasedKV(key string, lease int64) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{Key: []byte(key), CreateRevision: 3, ModRevision: 3, Version: 1, Lease: lease}
@@ -120,23 +108,25 @@ func TestServedWritesAreAddedOnce(t *testing.T) {
 // A transaction that is fenced by a lock's key goes through although no client ever wrote the key.
 func TestTheSearchKnowsOfLocks(t *testing.T) {
 	log := NewLog(Put("lock/a", ""), FencedPut("lock/a", 2, "a's"), Delete("lock/a"), FencedPut("lock/a", 2, "too late"))
-	write := func(at uint64, i int, succeeded bool) Operation {
-		resp := &pb.TxnResponse{Succeeded: succeeded}
-		if succeeded {
+	write := func(time uint64, i int, succeeded bool) Operation {
+		resp := &pb.TxnResponse{Header: at(int64(2 + i)), Succeeded: succeeded}
+		if !succeeded {
+			resp.Header.Revision--
+		} else {
 			resp.Responses = []*pb.ResponseOp{{Response: &pb.ResponseOp_ResponsePut{ResponsePut: &pb.PutResponse{}}}}
 		}
-		return Operation{Call: at - 1, Return: at + 1, Index: uint64(4 + i), Outcome: Succeeded, Request: log[i].Request.Txn, Response: resp}
+		return Operation{Call: time - 1, Return: time + 1, Index: uint64(4 + i), Outcome: Succeeded, Request: log[i].Request.Txn, Response: resp}
 	}
 	h := History{write(500, 1, true), write(700, 3, false)}
-	if _, v := CheckPorcupine(h, onePart, longEnough); v == nil {
+	if _, v := CheckPorcupine(h); v == nil {
 		t.Error("the search takes a key for there that nobody made")
 	}
 	committedLog := NewCommittedLog(log, ApplyTime)
-	if _, v := CheckPorcupine(WithMemberWrites(committedLog, h), onePart, longEnough); v != nil {
+	if _, v := CheckPorcupine(WithMemberWrites(committedLog, h)); v != nil {
 		t.Error(v)
 	}
 	h[1] = write(700, 3, true)
-	if _, v := CheckPorcupine(WithMemberWrites(committedLog, h), onePart, longEnough); v == nil {
+	if _, v := CheckPorcupine(WithMemberWrites(committedLog, h)); v == nil {
 		t.Error("a write goes through when its lock is gone, and the search finds nothing wrong")
 	}
 }
@@ -182,9 +172,5 @@ func TestTheWitnessKnowsWhatMembersAdd(t *testing.T) {
 		{"a put beside the locks", NewLog(Put("a", "1")), nil, locks, "unasked"},
 	} {
 		t.Run(c.name, func(t *testing.T) { WantViolation(t, CheckWitnessWithMemberWrites(c.log, c.h, c.served), c.want) })
-	}
-	h := ResolveUnknown(NewLog(grant(9, 5)), History{lost(grant(0, 5)), lost(grant(3, 5))})
-	if h[0].Index != 4 || h[1].Outcome != Rejected {
-		t.Errorf("settled: %+v", h)
 	}
 }

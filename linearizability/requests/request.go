@@ -2,8 +2,8 @@
 // and revisions.
 //
 // CheckWitness uses the log positions that members report, and checks whole responses.
-// CheckPorcupine instead searches for an order that explains the responses; ResolveUnknown and
-// WithMemberWrites give it facts from the log. CheckRevisions reads only headers.
+// CheckPorcupine instead searches for an order that explains the responses; WithMemberWrites
+// gives it the members' own writes from the log. CheckRevisions reads only headers.
 package requests
 
 import (

@@ -123,7 +123,7 @@ func TestHalfATxnIsFound(t *testing.T) {
 	if CheckWitness(log, h) == nil {
 		t.Error("the witness takes half a txn for a whole one")
 	}
-	if _, v := CheckPorcupine(h, onePart, longEnough); v == nil {
+	if _, v := CheckPorcupine(h); v == nil {
 		t.Error("porcupine takes half a txn for a whole one")
 	}
 }

@@ -5,11 +5,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/access"
@@ -28,10 +26,7 @@ import (
 	"github.com/detcd/detcd/sim/setup"
 )
 
-// porcupineTimeout is never reached. A step limit ends the search, identically on every machine.
-const porcupineTimeout = 24 * time.Hour
-
-// CheckRetention checks the whole operation history against the API's guarantees. visualize draws a
+// CheckHistory checks the whole operation history against the API's guarantees. visualize draws a
 // history that porcupine has rejected.
 func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 	c := cl.Checks
@@ -92,29 +87,21 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 		}
 	}
 	// Run porcupine even after a violation, as its visualization helps.
-	ops := requests.ResolveUnknown(committedLog.Succeeded(),
-		requests.WithMemberWrites(committedLog, cl.History))
-	ops = slices.DeleteFunc(ops, func(o linearizability.Operation) bool { return isFloodPut(o.Request) })
-	report, v := requests.CheckPorcupine(ops, func(i int) string {
-		if i < len(cl.Groups) {
-			return cl.Groups[i]
-		}
-		return memberRequestGroup(ops[i].Request)
-	}, porcupineTimeout)
+	report, v := requests.CheckPorcupineWithLog(committedLog, cl.History)
 	cl.Violated(v)
-	cl.Counts.Judged = uint64(report.Checked)
-	cl.Counts.Undecided = uint64(report.Undecided)
+	if !report.Undecided {
+		cl.Counts.PorcupineChecked = uint64(report.Responses)
+	}
 	for i := range cl.History {
 		if cl.History[i].Outcome == linearizability.Succeeded {
 			cl.Counts.PorcupineSkipped++
 		}
 	}
-	cl.Counts.PorcupineChecked = uint64(report.Responses)
 	cl.Counts.PorcupineSkipped -= cl.Counts.PorcupineChecked
 	skips.Replay.Pass(&cl.Counts)
 	skips.Porcupine.Add(&cl.Counts, cl.Counts.PorcupineChecked, cl.Counts.PorcupineSkipped,
 		skips.BeyondPorcupine)
-	skips.SearchLimit.If(&cl.Counts, report.Undecided+report.Skipped > 0)
+	skips.SearchLimit.If(&cl.Counts, report.Undecided)
 	return report.Visualize
 }
 
@@ -162,38 +149,12 @@ func IsQueueKey(key []byte) bool {
 	return bytes.HasPrefix(key, LockName) || bytes.HasPrefix(key, ElectionName)
 }
 
-// memberRequestGroup returns the key group of a request that a member proposed.
-func memberRequestGroup(m proto.Message) string {
-	key := []byte(nil)
-	switch r := m.(type) {
-	case *pb.TxnRequest:
-		if len(r.GetCompare()) == 0 {
-			return "" // not a member's request: the run has already failed
-		}
-		key = r.GetCompare()[0].GetKey()
-	case *pb.DeleteRangeRequest:
-		key = r.GetKey()
-	default:
-		return "" // a lease expiry
-	}
-	if bytes.HasPrefix(key, LockName) {
-		return LockGroup
-	}
-	return electionGroup
-}
-
 // FloodKey is the prefix of the keys that only a flood and its concurrent probes write.
 var FloodKey = []byte("flood/")
 
 // IsFlood reports whether a logged request belongs to a flood or its concurrent probes.
 func IsFlood(r *pb.InternalRaftRequest) bool {
 	return bytes.HasPrefix(r.GetPut().GetKey(), FloodKey) || r.Alarm != nil
-}
-
-// isFloodPut is IsFlood for a request in the history.
-func isFloodPut(m proto.Message) bool {
-	put, ok := m.(*pb.PutRequest)
-	return ok && bytes.HasPrefix(put.GetKey(), FloodKey)
 }
 
 // isAutomaticRequest reports whether r may be an auto-compaction, or a member's own change of a

@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// loadGroups is how many groups the load's keys form, so that each search of porcupine is small.
+// loadGroups is how many groups the load's keys form.
 const loadGroups = 64
 
 // load sends bursts of requests whether or not earlier ones are answered.

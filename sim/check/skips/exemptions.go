@@ -72,7 +72,7 @@ var (
 	BeyondPorcupine = exemption("beyond porcupine",
 		"every workload has requests outside its model; the log replay checks them")
 	SearchLimit = exemption("search limit",
-		"porcupine gives up on a window of the history; the log replay checks it")
+		"porcupine's search reaches its limit; the log replay checks it")
 	SuccessorCluster = exemption("successor cluster",
 		"sequels and migrations have their own checks, without porcupine")
 	LateAttach = exemption("late attach",

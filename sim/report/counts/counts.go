@@ -65,7 +65,6 @@ type Counts struct {
 	// ByteStreams counts streams over HTTP/2, and GoAways the connections that a stopping member
 	// closed gracefully.
 	ByteStreams, GoAways uint64
-	Judged, Undecided    uint64 // requests that porcupine checked, or timed out on
 	Defragmented         uint64 // responses to the defragmenting client
 	// PorcupineChecked and PorcupineSkipped divide the successful client requests. Skipped ones are
 	// outside its model or beyond its limits, and are only compared with the log.

@@ -19,7 +19,10 @@ import (
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	m, err := embed.Start(ctx, embed.Config{Temporary: true, ClientURLs: []string{"http://127.0.0.1:0"}})
+	m, err := embed.Start(ctx, embed.Config{
+		Temporary:  true,
+		ClientURLs: []string{"http://127.0.0.1:0"},
+	})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -34,7 +34,8 @@ func TestRecorder_Verdicts(t *testing.T) {
 	}
 	expect("undecided")
 
-	put, get := &pb.PutRequest{Key: []byte("k"), Value: []byte("1")}, &pb.RangeRequest{Key: []byte("k")}
+	put := &pb.PutRequest{Key: []byte("k"), Value: []byte("1")}
+	get := &pb.RangeRequest{Key: []byte("k")}
 	send("a", put, errors.New("timeout"))
 	put.Value = []byte("reused by the caller")
 	send("b", get, nil).(*pb.RangeResponse).Count++

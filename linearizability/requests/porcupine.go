@@ -63,7 +63,8 @@ func checkPorcupine(
 		return report, nil
 	}
 	report.Visualize = v.Draw
-	return report, linearizability.NewViolation("linearizability (porcupine)", v.Operations, "%s", v.Text)
+	return report, linearizability.NewViolation("linearizability (porcupine)", v.Operations,
+		"%s", v.Text)
 }
 
 // CheckPorcupineWithLog is CheckPorcupine with the members' own writes. Only if that is undecided

@@ -119,7 +119,9 @@ func TestCheck_Watches(t *testing.T) {
 	created := func(revision int64) *pb.WatchResponse {
 		return &pb.WatchResponse{Header: at(revision), Created: true}
 	}
-	progress := func(revision int64) *pb.WatchResponse { return &pb.WatchResponse{Header: at(revision)} }
+	progress := func(revision int64) *pb.WatchResponse {
+		return &pb.WatchResponse{Header: at(revision)}
+	}
 	fragment := events(2)
 	fragment.Fragment = true
 	compacted := &pb.WatchResponse{Header: at(4), Canceled: true, CompactRevision: 4}

@@ -128,6 +128,7 @@ func localPorts(t *testing.T, pid int) map[uint64]bool {
 		t.Fatal(err)
 	}
 	sockets, targetsErr := process.FileDescriptorTargets()
+	//lint:ignore SA1019 its replacement, netlink, would be a new dependency for one test
 	all, err := fs.NetTCP()
 	if err != nil || targetsErr != nil {
 		t.Fatal(err, targetsErr)

@@ -2,6 +2,7 @@ package shadow
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -64,5 +65,37 @@ func TestKeyLeases_AStaleRequestChangesNone(t *testing.T) {
 		Changes: logentry.Changes{After: r.head + 1}, Leases: []logentry.Lease{{ID: 1, TTL: 5}}})
 	if lease, exists := r.View().Lease(1); exists || !errors.Is(err, statemachine.ErrStaleStep) {
 		t.Errorf("the request ends with %v, and leaves %+v", err, lease)
+	}
+}
+
+// sourceWithoutTTLs fails each request for a TTL at one member.
+type sourceWithoutTTLs struct {
+	*rig
+	sick     string
+	failures int
+}
+
+func (s *sourceWithoutTTLs) Ask(at string, q proto.Message, done func(proto.Message, error)) {
+	if _, isTTL := q.(*pb.LeaseTimeToLiveRequest); !isTTL || at != s.sick {
+		s.rig.Ask(at, q, done)
+		return
+	}
+	s.failures++
+	s.later(func() { done(nil, errors.New("deadline exceeded")) })
+}
+
+// Each failure may stall the copy for a whole timeout.
+func TestKeyLeases_AMemberThatFailsIsNotAskedAgain(t *testing.T) {
+	r := newRigAt(t, format.GuardedShadows, "a", "b", "c").following()
+	s := &sourceWithoutTTLs{rig: r, sick: r.feedEndpoint}
+	r.client.source = s
+	r.leases = map[int64]int64{}
+	for id := int64(1); id <= 10; id++ {
+		r.leases[id] = 3600
+		r.deliver(fmt.Sprint("k", id), id)
+		r.pass(3 * time.Second)
+	}
+	if s.failures != 1 {
+		t.Errorf("%d requests have failed", s.failures)
 	}
 }

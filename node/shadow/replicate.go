@@ -180,7 +180,7 @@ func (w *watchReplicator) next() {
 			return
 		}
 		r := &logentry.Follow{Kind: logentry.FollowChanges, Changes: c, Leases: w.newLeases(v, &c)}
-		w.addTTLs(w.feedEndpoint, r, func() { w.proposeChanges(r, then(w.done, w.next)) })
+		w.addTTLs(w.endpoint(), r, func() { w.proposeChanges(r, then(w.done, w.next)) })
 		return
 	}
 	if w.cancelResponse != nil {

@@ -49,29 +49,27 @@ func StartRevision(now time.Time, known int64) (start int64, exact bool) {
 // ahead of the clock would share revisions with those that begin in the next 10,000 s.
 func GapAfter(now time.Time, last, known int64) logentry.Gap {
 	known = max(known, last)
-	if clock, usable := usableClock(now, known); usable {
+	// While it runs, an unusable clock still separates two clusters that continue the same data.
+	// A wrong one counts in milliseconds, as the decades of its error would give 15 digits.
+	var elapsed int64
+	switch clock, limit := revisionClock(now, known); {
+	case clock >= limit:
+		elapsed = now.Sub(revisionEpoch).Milliseconds()
+	case clock > known:
 		return logentry.Gap{Last: last, Next: clock}
+	case clock < 0:
+		elapsed = max(0, now.UnixMilli())
+	default: // bounded, so that a correct clock soon overtakes this cluster
+		elapsed = clock % RevisionMargin
 	}
-	// While it runs, a wrong clock still separates two clusters that continue the same data. It
-	// counts in milliseconds here, as the decades of its error would otherwise give 15 digits.
-	origin := revisionEpoch
-	if now.Before(origin) {
-		origin = time.Unix(0, 0)
-	}
-	elapsed := max(0, now.Sub(origin).Milliseconds())
 	return logentry.Gap{Last: last, Next: known + RevisionMargin + elapsed}
-}
-
-// usableClock returns the revision clock, unless it is implausible, or the data is ahead of it.
-func usableClock(now time.Time, known int64) (clock int64, usable bool) {
-	clock, limit := revisionClock(now, known)
-	return clock, known < clock && clock < limit
 }
 
 // ChooseGap is GapAfter, and warns if that cannot rely on the clock. The logger may be nil.
 func ChooseGap(logger port.Logger, now time.Time, last, known int64) logentry.Gap {
 	known = max(known, last)
-	if _, usable := usableClock(now, known); !usable && logger != nil {
+	if clock, limit := revisionClock(now, known); (clock <= known || clock >= limit) &&
+		logger != nil {
 		logger.Log(port.Warn, "the clock is wrong, or behind the data's revision, so the new "+
 			"cluster may reuse the revisions of another restore. If there was one, restart all "+
 			"clients", "clock", now.UTC().Format(time.RFC3339), "revision", known)

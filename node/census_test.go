@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/core"
@@ -316,4 +318,47 @@ func TestCensus_NeitherAsksNorAwaitsAnOlderBuild(t *testing.T) {
 	if l := c.leader(); c.now()-start >= l.member.env.ElectionTimeout() {
 		t.Errorf("the election came after %v", c.now()-start)
 	}
+}
+
+// newHeldCluster returns three members of this build, which hold the format of the previous one.
+func newHeldCluster(t *testing.T, change func(*core.Config)) *cluster {
+	c := newCluster(t, 3, func(c *core.Config) {
+		c.KnownFormat = format.Census - 1
+		change(c)
+	})
+	l := c.elect(1)
+	c.run(3 * time.Second)
+	l.apply(&pb.InternalRaftRequest{
+		DowngradeInfoSet: &membershippb.DowngradeInfoSetRequest{Enabled: true, Ver: "3.6.0"}})
+	c.run(time.Second)
+	for _, s := range c.members {
+		s.kill()
+		s.known = format.Newest
+		s.open()
+	}
+	c.leader().apply(put("upgraded", 0))
+	c.run(3 * time.Second)
+	return c
+}
+
+// The format does not tell that the successor, which returns a moment later, can respond.
+func TestCensus_DoubtsALeaderInAHeldFormat(t *testing.T) {
+	c := newHeldCluster(t, campaignAtStart)
+	deposed := c.leader()
+	copied, successor := c.testMember(deposed.id%3+1), c.testMember((deposed.id+1)%3+1)
+	old := copied.disk.Clone()
+	deposed.cut = true
+	deposed.host.Suspend()
+	c.elect(successor.id).apply(put("acknowledged", 0))
+	copied.kill()
+	successor.kill()
+	c.run(5 * time.Second)
+	copied.disk = old
+	copied.open()
+	deposed.cut = false
+	deposed.host.Resume()
+	deposed.propose(put("second", 0))
+	c.run(3 * tick)
+	successor.open()
+	c.until("all have the write", func() bool { return deposed.holds("acknowledged") })
 }

@@ -260,7 +260,7 @@ func (m *Member) PeerConnected(from port.MemberID, f port.Formats) {
 	case m.bootstrap != nil:
 		m.bootstrap.Handshake(from)
 	default:
-		m.census.Ask(from)
+		m.census.Handshake(from)
 	}
 }
 

@@ -151,6 +151,7 @@ func TestOldCopy_ALaggingFollowerProposesOnceItHasCaughtUp(t *testing.T) {
 	f.kill()
 	l.apply(put("missed", 0))
 	f.open()
+	f.turn(func() { f.member.PeerConnected(3, c.testMember(3).formats) }) // as after its dial
 	l.propose(put("next", 0))
 	for end := c.now() + time.Second; !f.member.inbox.LogSuspect(); {
 		if c.now() > end {

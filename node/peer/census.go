@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
@@ -85,7 +86,7 @@ func (c *Census) Tick(port.Instant) {
 	}
 	for _, id := range c.env.ConfState().GetVoters() {
 		if voter := port.MemberID(id); leaderless || c.isSilent(voter) {
-			c.Ask(voter)
+			c.ask(voter)
 		}
 	}
 	c.rule.Tick(c.turnout(), len(c.held) > 0)
@@ -109,9 +110,15 @@ func (c *Census) reportLacking() {
 	}
 }
 
-// Ask asks a peer where its log ends, if it is a voter whose build can respond. Call it after each
-// handshake, so that a response precedes the first election.
-func (c *Census) Ask(id port.MemberID) {
+// Handshake asks a peer that has connected, so that its response precedes the first election. An
+// older build is no longer awaited.
+func (c *Census) Handshake(id port.MemberID) {
+	c.ask(id)
+	c.releaseDoubted()
+}
+
+// ask asks a peer where its log ends, if it is a voter whose build can respond.
+func (c *Census) ask(id port.MemberID) {
 	reads, _ := c.formats.Reads(id, format.Census)
 	if c.active && reads && id != c.env.ID() && c.isVoter(id) {
 		request := []byte{wire.KindCensus}
@@ -175,13 +182,14 @@ func (c *Census) Hold(msg *raftpb.Message) bool {
 		markLeaderDoubted.Hit()
 		if len(c.doubted) == 0 { // the first tick may be seconds away
 			for _, id := range c.unheard(port.MemberID(msg.GetFrom())) {
-				c.Ask(id)
+				c.ask(id)
 			}
 		}
 		c.doubted = append(slices.DeleteFunc(c.doubted, func(m *raftpb.Message) bool {
 			return m.GetFrom() == msg.GetFrom() && m.GetType() == msg.GetType()
-		}), msg)
-		return true
+		}), proto.CloneOf(msg))
+		msg.Context = nil // a plain heartbeat keeps a real leader in office
+		return msg.GetType() == raftpb.MsgApp
 	}
 	if !c.active || !c.objectsTo(msg) {
 		return false
@@ -193,7 +201,7 @@ func (c *Census) Hold(msg *raftpb.Message) bool {
 }
 
 // doubts reports whether the response to a message could commit an entry or confirm a read for a
-// leader whose successor has yet to respond. Plain heartbeats pass, so a real leader stays.
+// leader whose successor has yet to respond.
 func (c *Census) doubts(msg *raftpb.Message) bool {
 	confirmsRead := msg.GetType() == raftpb.MsgHeartbeat && len(msg.GetContext()) > 0
 	if !confirmsRead && (msg.GetType() != raftpb.MsgApp || len(msg.GetEntries()) == 0) {
@@ -203,13 +211,11 @@ func (c *Census) doubts(msg *raftpb.Message) bool {
 		len(c.env.ConfState().GetVoters()), c.env.Config().ElectionTicks)
 }
 
-// unheard returns the voters other than a leader that can respond, and never have.
+// unheard returns the voters other than a leader that may yet respond, and never have.
 func (c *Census) unheard(leader port.MemberID) (all []port.MemberID) {
 	for _, voter := range c.env.ConfState().GetVoters() {
 		id := port.MemberID(voter)
-		_, responded := c.respondedAt[id]
-		reads, _ := c.formats.Reads(id, format.Census)
-		if reads && !responded && id != leader && id != c.env.ID() {
+		if _, responded := c.respondedAt[id]; !responded && id != leader && c.isSilent(id) {
 			all = append(all, id)
 		}
 	}

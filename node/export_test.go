@@ -90,3 +90,5 @@ func (s *testMember) RenewSnapshot() {
 	s.turn(s.member.storage.RenewSnapshot)
 	s.c.until("it has saved", func() bool { return !s.member.storage.Saving() })
 }
+
+var NewHeldCluster = newHeldCluster

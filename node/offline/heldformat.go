@@ -43,7 +43,8 @@ func (r *replayedMember) forceInHeldFormat(
 	r.machine.SetConfState(at.ConfState)
 	r.machine.SkipRevisions(first - r.machine.Revision())
 	if _, err := r.checkOrDropLost(false); err != nil {
-		return wal.Batch{}, err
+		return wal.Batch{}, fmt.Errorf("%w. A forced start in a held format copies all values. To "+
+			"go on without these, see docs/offline.md#lost-values", err)
 	}
 	disk := r.ports.SnapshotDisk
 	err := r.copyTo(r.config, disk, func(content io.Reader, files *values.Files) error {

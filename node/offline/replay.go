@@ -245,8 +245,10 @@ func (r *replay) copyTo(
 		}
 		return pieces[0], isDelta[0], nil
 	}
-	err = write(content, files)
-	return errors.Join(err, content.Close(), files.Close())
+	if err := errors.Join(write(content, files), content.Close()); err != nil {
+		return errors.Join(err, files.Undo()) // or each attempt would leave a copy
+	}
+	return files.Close()
 }
 
 func (r *replay) close() {

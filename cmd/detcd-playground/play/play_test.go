@@ -229,7 +229,7 @@ func TestAddress_SaysWhatIsWrong(t *testing.T) {
 		"plan=set+Node.TickInterval+0s":   "only Seed and Members",
 		"plan=1s+crash":                   "only input to the terminals",
 		"plan=1s+type+story+echo":         "only input to the terminals",
-		"plan=-1s+type+you+echo":          "that time has passed",
+		"plan=-1s+type+you+echo":          "a line begins with set, with or a time",
 		"scene=switch&without=protection": "apply [651]",
 	} {
 		a, err := ReadAddress(address)

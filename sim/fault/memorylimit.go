@@ -21,6 +21,8 @@ type memoryLimits struct {
 	*Injector
 	limited        *cluster.Replica // nil if no member is limited
 	rejectSnapshot bool             // the next received snapshot does not fit in memory
+	// pinned is set if a reader has kept compacted versions at the limited member.
+	pinned bool
 }
 
 // wasLimited records that a process has had a memory limit or a bounded disk.
@@ -54,6 +56,11 @@ func newMemoryLimits(in *Injector) actions {
 				in.Failf(invariantLowSpace, "%s reports low space, but has never had a limit",
 					p.Replica.Name)
 			}
+		}
+		if m.limited == p.Replica && !m.pinned {
+			v := p.Member.AcquireView()
+			m.pinned = v.PinnedBytes() > 0
+			v.Release()
 		}
 		m.checkJoiner(p)
 		return false
@@ -101,10 +108,11 @@ func (m *memoryLimits) inject(f *injection) bool {
 			m.limited = nil
 		}
 	}).For(d)
+	m.pinned = false
 	m.Effects.After(d, func() {
 		undisturbed := s.Process == p && !p.Failed && !s.Stopping && s.Host.FaultFree() > d
 		if undisturbed && joined && d > 2*time.Second && hasKeys(p) &&
-			!p.Member.Status().NeedsSpaceAlarm {
+			!p.Member.Status().NeedsSpaceAlarm && !skips.EndedReaders.If(&m.Counts, m.pinned) {
 			m.Failf(invariantLowSpace, "%s has had too little memory for %v, and does not report it", s.Name, d)
 		}
 	})

@@ -54,6 +54,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	Backpressure:       {20, 20},
 	ShortTenure:        {200, 300},
 	BusyCollector:      {720, 710},
+	EndedReaders:       {20, 20},
 	Stranded:           {20, 20},
 	AbsentMember:       {20, 20},
 	NotReached:         {30, 20},

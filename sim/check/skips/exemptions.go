@@ -119,6 +119,8 @@ var (
 		"a lease expires late, as no leader could commit for long enough")
 	BusyCollector = exemption("busy collector",
 		"a slow, full or damaged disk, or a snapshot, delays the collection")
+	EndedReaders = exemption("ended readers",
+		"a shortage first ends the readers of compacted versions, and the alarm waits for up to 10 s")
 	Stranded = exemption("stranded member",
 		"a removed member's peers are all gone, so none can tell it")
 	AbsentMember = exemption("absent member",

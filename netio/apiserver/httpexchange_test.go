@@ -336,6 +336,7 @@ func (c *exchangeCase) hold(t *testing.T, serve func(http.Handler, net.Listener)
 			return
 		}
 		defer resp.Body.Close()
+		resp.Header.Del("Date")
 		if c.read != nil {
 			c.read(a, resp)
 			return
@@ -344,7 +345,6 @@ func (c *exchangeCase) hold(t *testing.T, serve func(http.Handler, net.Listener)
 		if len(body) > 100 {
 			body = fmt.Appendf(nil, "%d bytes of %q", len(body), bytes.TrimRight(body[:10], string(body[:1])))
 		}
-		resp.Header.Del("Date")
 		a.says("%s %d %q %v, header%s, trailers%s", resp.Proto, resp.StatusCode, body, err,
 			show(map[string][]string(resp.Header)), show(map[string][]string(resp.Trailer)))
 	}()

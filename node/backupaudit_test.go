@@ -236,23 +236,8 @@ func TestUploader_BridgesAnUnrecordedSegment(t *testing.T) {
 	mark.Named("a leader that lacks entries continues an unrecorded log segment").Expect(t)
 	for _, cloned := range []bool{false, true} {
 		c, l := newBackupCluster(t, 3)
-		f, other := c.testMember(l.id%3+1), c.testMember((l.id+1)%3+1)
-		f.cut = true
-		for range 30 {
-			l.overwrites(10)
-			l.compactsAll()
-			l.awaitUploaded()
-		}
-		l.turn(l.member.storage.Defragment) // releases the WAL
-		c.run(time.Second)
-		uploads := len(c.catalog().Logs)
-		l.overwrites(1)
-		f.cut = false
-		c.until("the follower is level", level(l, f))
-		other.cut = true
-		l.overwrites(1)
-		c.until("an upload awaits its note", func() bool { return len(c.catalog().Logs) > uploads })
-		last := c.catalog().Logs[uploads]
+		f, other, upload := c.uploadWithoutNote(l)
+		last := c.catalog().Logs[upload]
 		l.kill()
 		if before := f.member.log.Floor(); before < last.First || before > last.Index {
 			t.Fatalf("the snapshot of entry %d is not within %s", before, last.Name())
@@ -286,4 +271,26 @@ func TestUploader_NeedsTheWALUntilANoteCommits(t *testing.T) {
 	if got := l.member.uploader.NeedsAfter(); got != noted {
 		t.Errorf("the WAL is kept after entry %d, but the last note has %d", got, noted)
 	}
+}
+
+// uploadWithoutNote lets leader l upload a log segment that no note records, and returns its place
+// in the catalog. Follower f has a snapshot in place of its first entries, and other is cut off.
+func (c *cluster) uploadWithoutNote(l *testMember) (f, other *testMember, uploads int) {
+	f, other = c.testMember(l.id%3+1), c.testMember((l.id+1)%3+1)
+	f.cut = true
+	for range 30 {
+		l.overwrites(10)
+		l.compactsAll()
+		l.awaitUploaded()
+	}
+	l.turn(l.member.storage.Defragment) // releases the WAL
+	c.run(time.Second)
+	uploads = len(c.catalog().Logs)
+	l.overwrites(1)
+	f.cut = false
+	c.until("the follower is level", level(l, f))
+	other.cut = true
+	l.overwrites(1)
+	c.until("an upload awaits its note", func() bool { return len(c.catalog().Logs) > uploads })
+	return f, other, uploads
 }

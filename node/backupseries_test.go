@@ -351,22 +351,7 @@ func TestSeries_ASuccessorInheritsEntriesThatItLacks(t *testing.T) {
 	mark.Named("a successor inherits its predecessor's unrecorded log segments").Expect(t)
 	c, l := newBackupCluster(t, 3)
 	first := c.series()
-	f, other := c.testMember(l.id%3+1), c.testMember((l.id+1)%3+1)
-	f.cut = true
-	for range 30 {
-		l.overwrites(10)
-		l.compactsAll()
-		l.awaitUploaded()
-	}
-	l.turn(l.member.storage.Defragment) // releases the WAL
-	c.run(time.Second)
-	uploads := len(c.catalog().Logs)
-	l.overwrites(1)
-	f.cut = false
-	c.until("the follower is level", level(l, f))
-	other.cut = true
-	l.overwrites(1)
-	c.until("an upload awaits its note", func() bool { return len(c.catalog().Logs) > uploads })
+	f, other, _ := c.uploadWithoutNote(l)
 	c.killAll()
 	other.cut = false
 	c.reboot(f, other)

@@ -2,15 +2,20 @@ package e2e
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
+	"github.com/detcd/detcd/netio/tls/tlstest"
 )
 
 // nextEvents returns the next events of a watch, or the error that ends it.
@@ -90,6 +95,47 @@ func TestAuth_AWatchOutlastsALoginWithoutQuorum(t *testing.T) {
 	c.members[1].stop() // with the new stream's login in flight
 	c.startAll()
 	wantEvent(t, watch, put(t, newClient(t, c.members...), "k", ""))
+}
+
+// clientv3 can deadlock if it resumes watches that are all refused, so it must not resume these.
+// But it must when authentication begins, as its password may give more than its certificate.
+func TestAuth_OnlyWatchesThatMayContinueAreResumed(t *testing.T) {
+	t.Parallel()
+	ownFiles(t) // etcd's watches continue
+	ca, ctx := tlstest.NewAuthority(t, "authority"), t.Context()
+	m := startSecure(t, ca, "--trusted-ca-file", ca.File, "--client-cert-auth", "--bcrypt-cost=4")
+	connect := func(name string, config clientv3.Config) *clientv3.Client {
+		config.TLS = &tls.Config{RootCAs: ca.Pool(),
+			Certificates: []tls.Certificate{ca.Issue(name, nil).TLS()}}
+		return clientWith(t, &cluster{members: []*member{m}}, config)
+	}
+	var streams atomic.Int32
+	count := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+		next grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+		streams.Add(1)
+		return next(ctx, desc, conn, method, options...)
+	}
+	config := aliceLogin
+	config.DialOptions = []grpc.DialOption{grpc.WithChainStreamInterceptor(count)}
+	root, alice := connect("root", clientv3.Config{}), connect("nobody", config)
+	a, b := alice.Watch(ctx, "app/a"), alice.Watch(ctx, "app/b")
+	enableAuth(t, root, aliceLogin.Password)
+	wantEvent(t, a, put(t, root, "app/a", ""))
+	wantEvent(t, b, put(t, root, "app/b", ""))
+
+	before := streams.Load()
+	noError(t, errorOf(root.UserRevokeRole(ctx, "alice", "app")))
+	for _, watch := range []clientv3.WatchChan{a, b} {
+		if _, err := nextEvents(t, watch); err != rpctypes.ErrPermissionDenied {
+			t.Errorf("a watch ends with %v, want %v", err, rpctypes.ErrPermissionDenied)
+		}
+	}
+	if streams.Load() != before {
+		t.Error("the client has resumed its watches")
+	}
+	noError(t, errorOf(root.UserGrantRole(ctx, "alice", "app")))
+	again := alice.Watch(ctx, "app/a")
+	wantEvent(t, again, put(t, root, "app/a", ""))
 }
 
 func TestAuth_AWatchThatLosesAccessGetsAnError(t *testing.T) {

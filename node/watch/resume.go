@@ -16,6 +16,17 @@ import (
 var ErrReauthenticate = status.Error(codes.Unavailable,
 	"detcd: the watch stream's token or permissions have changed; log in again, and resume")
 
+// AllRanges reports whether every watched range satisfies a condition. Options.Authorize may call
+// it.
+func (s *Stream) AllRanges(satisfies func(key, end []byte) bool) bool {
+	for _, t := range s.topics {
+		if !satisfies([]byte(t.span.start), t.span.rangeEnd()) {
+			return false
+		}
+	}
+	return true
+}
+
 // End halts the stream, and returns its last responses, including those of NotifyUnresumable.
 func (s *Stream) End() []Response {
 	s.halted = true

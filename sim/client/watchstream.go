@@ -209,7 +209,8 @@ func (s *watchStream) onFinished(err error) {
 // replacesCancel reports whether the stream of a clientv3 ends where others would lose a watch.
 func (s *watchStream) replacesCancel(err error) bool {
 	reason := status.Convert(err).Message()
-	return s.link.caller.Retries && (err == watch.ErrReauthenticate && s.watcher.Run.Setup.Users ||
+	lostAccess := err == watch.ErrReauthenticate || err == rpctypes.ErrGRPCPermissionDenied
+	return s.link.caller.Retries && (lostAccess && s.watcher.Run.Setup.Users ||
 		s.To.ValuesDamaged && strings.Contains(reason, unreadableReason) ||
 		strings.Contains(reason, noMemoryReason)) // see onStepped
 }

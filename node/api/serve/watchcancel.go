@@ -3,6 +3,7 @@ package serve
 import (
 	"hash/crc32"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -15,22 +16,39 @@ import (
 // clientv3 and python-etcd3 drop the reason for which a running watch is cancelled, unless that is
 // a compaction. Their programs see no error, so this file ends the whole stream instead.
 
-var markReauthenticates = mark.Rare("a watch stream ends, so that its client logs in again")
+var (
+	markReauthenticates = mark.Rare("a watch stream ends, so that its client logs in again")
+	markAllDenied       = mark.Rare("a watch stream fails, as none of its watches may resume")
+)
 
-// authorizer returns the stream's watch.Options.Authorize. A client that has really lost access is
-// refused when it resumes, and clientv3 does report that.
+// authorizer returns the stream's watch.Options.Authorize. A watch that has really lost access is
+// refused when it resumes, and clientv3 does report that. But clientv3 can deadlock if all its
+// watches are refused in a row, so a stream that has nothing to resume fails with the reason.
 func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, bool) error {
 	a := c.runtime.Admitter.NewWatchAuthorizer(c.caller)
 	if c.caller.ClientLibrary != call.GoLibrary {
 		return a.Authorize
 	}
+	var identified bool // otherwise the client may have a password that it has not used yet
 	return func(v *statemachine.View, key, end []byte, creating bool) error {
 		err := a.Authorize(v, key, end, creating)
-		if err == nil || creating && !(a.IdentityInvalid(v) && w.loginMayHelp(c)) {
-			return err
+		if err == nil {
+			identified, _ = v.Auth()
+			return nil
 		}
-		markReauthenticates.Hit()
-		c.Drain(watch.ErrReauthenticate)
+		denied := func(key, end []byte) bool {
+			return a.Authorize(v, key, end, false) == rpctypes.ErrGRPCPermissionDenied
+		}
+		switch {
+		case creating && !(a.IdentityInvalid(v) && w.loginMayHelp(c)):
+			return err
+		case !creating && identified && w.stream.AllRanges(denied):
+			markAllDenied.Hit()
+			c.Drain(err)
+		default:
+			markReauthenticates.Hit()
+			c.Drain(watch.ErrReauthenticate)
+		}
 		return watch.ErrReauthenticate
 	}
 }

@@ -146,6 +146,19 @@ func TestUploader_ARestartMakesNoGap(t *testing.T) {
 	c.wantSpans(1)
 }
 
+// An operator stops the writers, waits for an age of 0, and then discards the cluster.
+func TestUploader_ANewWriteHasAnAge(t *testing.T) {
+	c, l := newBackupCluster(t, 1)
+	l.awaitUploaded()
+	c.run(time.Minute)
+	l.overwrites(1)
+	since := l.member.machine.BackupProgress().SinceUnixMs
+	l.Skew(time.UnixMilli(since).Sub(l.Date())) // as if it had taken no time
+	if l.member.Status().Backup.PendingAge == 0 {
+		t.Error("a write that is not uploaded has no age")
+	}
+}
+
 func TestUploader_AnIdleClusterUploadsNothing(t *testing.T) {
 	c, l := newBackupCluster(t, 3)
 	c.run(time.Minute) // for etcd's file

@@ -214,6 +214,7 @@ func (s *Uploader) Status() (b Status) {
 		} else {
 			b.PendingAge = s.env.Clock().Now().Sub(s.progressAt)
 		}
+		b.PendingAge = max(b.PendingAge, time.Millisecond) // 0 says that the bucket has it all
 	}
 	if s.run != nil {
 		s.run.fillStatus(&b)

@@ -2,9 +2,12 @@ package check
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"slices"
 	"strings"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/cluster"
@@ -86,11 +89,20 @@ func (c *Checks) checkSkippedLog(s *cluster.Replica, message string) {
 	}
 	p := s.Process
 	after, first := p.Member.UploadsAfter(), p.Member.WALSegments()[0].Before
-	if after >= max(first, s.Installed) && !cluster.Local[backlog](p).unreadable {
+	if after >= max(first, s.Installed) && !cluster.Local[backlog](p).unreadable &&
+		!damagedAfter(s, after) {
 		c.Failf("a gap in the backups has a cause", "%s skips the entries after %d, but its WAL "+
 			"has all after %d", s, after, first)
 	}
 	c.backups.skips = append(c.backups.skips, skippedLog{backupProgress(p).History, after})
+}
+
+// damagedAfter reports whether the part of a member's WAL that follows an entry is damaged.
+func damagedAfter(s *cluster.Replica, entry uint64) bool {
+	files, _ := s.Host.Disk("wal").Peek()
+	err := wal.Replay(files, entry, func(*raftpb.Entry) error { return nil })
+	_, damaged := errors.AsType[*wal.CorruptError](err)
+	return damaged
 }
 
 // LeaderLacked reports whether a leader of a series or its predecessors has skipped entries that

@@ -45,8 +45,10 @@ func startRegisters(p *Phase) *registers {
 
 func (c *client) randomRegisterRequest(key []byte, version int64) proto.Message {
 	get := &pb.RangeRequest{Key: key}
-	put := &pb.PutRequest{Key: key, Value: newValue(c.rand, key, int(c.logUniform(minValueBytes, 5000))),
-		PrevKv: c.oneIn(2)}
+	// Every response shows the key's state. Otherwise the search may not decide which of hundreds
+	// of unanswered writes took effect.
+	put := &pb.PutRequest{Key: key, PrevKv: true,
+		Value: newValue(c.rand, key, int(c.logUniform(minValueBytes, 5000)))}
 	switch n := c.rand.IntN(10); {
 	case n < 2:
 		return put

@@ -82,11 +82,19 @@ func startApplications(s *Site, voters Cluster) (*applications, error) {
 
 func (a *applications) stop() {
 	a.cancel()
-	a.running.Wait()
-	for _, client := range a.clients {
-		client.Close()
-	}
+	clients := a.clients
 	a.clients = nil
+	var stopped atomic.Bool
+	go func() {
+		a.running.Wait()
+		for _, client := range clients {
+			client.Close()
+		}
+		stopped.Store(true)
+	}()
+	if !eventually(stopped.Load) {
+		a.fail("an application hangs in clientv3")
+	}
 }
 
 // setVoters updates the endpoints, as an operator does after a membership change.

@@ -28,7 +28,7 @@ func (m *Member) handleReady() {
 		if len(rd.ReadStates) > 0 {
 			m.reads.Confirm(rd.ReadStates)
 		}
-		for _, msg := range m.releasePreVotes(holdVoteRequests(rd.Messages)) {
+		for _, msg := range m.releaseResponses(holdVoteRequests(rd.Messages)) {
 			m.dispatch(msg)
 			if m.env.Err() != nil {
 				return
@@ -86,24 +86,21 @@ func holdVoteRequests(messages []*raftpb.Message) []*raftpb.Message {
 	return slices.DeleteFunc(slices.Clone(messages), func(msg *raftpb.Message) bool { return msg.GetType() == raftpb.MsgVote })
 }
 
-var markPreVote = mark.New("a pre-vote response is sent without waiting for the WAL")
+var (
+	markPreVote        = mark.New("a pre-vote response is sent without waiting for the WAL")
+	markEarlyRejection = mark.New("entries are rejected without waiting for the WAL")
+)
 
-// releasePreVotes sends pre-vote responses at once. Raft queues them behind the fsync, like votes.
-// But a pre-vote changes no persistent state, and a busy disk would delay the election.
-//
-// A stalled WAL holds them back, as in etcd. The vote would not follow in time, and the failed
-// election would depose a candidate that can win.
-func (m *Member) releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
-	if m.log.Stalled() {
-		return messages
-	}
+// releaseResponses sends the responses that promise nothing at once. Raft queues them behind the
+// fsync, like votes and acknowledgements.
+func (m *Member) releaseResponses(messages []*raftpb.Message) []*raftpb.Message {
 	var released []*raftpb.Message
 	for _, msg := range messages {
 		if msg.GetTo() != raft.LocalAppendThread {
 			continue
 		}
 		msg.Responses = slices.DeleteFunc(msg.GetResponses(), func(r *raftpb.Message) bool {
-			if r.GetType() != raftpb.MsgPreVoteResp {
+			if m.waitsForWAL(r) {
 				return false
 			}
 			released = append(released, r)
@@ -113,8 +110,25 @@ func (m *Member) releasePreVotes(messages []*raftpb.Message) []*raftpb.Message {
 	if len(released) == 0 {
 		return messages
 	}
-	markPreVote.Hit()
 	return append(slices.Clone(messages), released...)
+}
+
+// waitsForWAL reports whether a response must follow the write that Raft has attached it to.
+func (m *Member) waitsForWAL(r *raftpb.Message) bool {
+	switch {
+	case r.GetType() == raftpb.MsgPreVoteResp && !m.log.Stalled():
+		// A busy disk must not delay an election. A stalled WAL holds pre-votes back, as in etcd:
+		// the vote would not follow in time, and the failed election would depose a candidate
+		// that can win.
+		markPreVote.Hit()
+		return false
+	case r.GetType() == raftpb.MsgAppResp && r.GetReject():
+		// After a lost message, the follower applies nothing until the leader learns of it. A
+		// rejection only moves the leader's next index back, so it cannot commit anything.
+		markEarlyRejection.Hit()
+		return false
+	}
+	return true
 }
 
 // dispatch routes a Raft message to the WAL, the state machine, this member or a peer.

@@ -23,6 +23,21 @@ func slowMember(t *testing.T, id port.MemberID, change func(*core.Config)) (*clu
 	return c, slow
 }
 
+func TestRunAhead_ALostAppendIsResentAtOnce(t *testing.T) {
+	c, slow := slowMember(t, 2, nil)
+	slow.stall(40 * tick)
+	leader := c.testMember(1)
+	leader.apply(put("in flight", 0))
+	c.lose = func(_, to port.MemberID, _ []byte) bool { return to == slow.id }
+	leader.apply(put("lost", 0))
+	c.lose = nil
+	write := slow.propose(put("next", 0))
+	c.run(3 * tick)
+	if !write.come() || write.err != nil {
+		t.Errorf("the put at the slow follower has %+v", write)
+	}
+}
+
 func TestRunAhead_ASlowDiskDelaysNoRequest(t *testing.T) {
 	for name, id := range map[string]port.MemberID{"leader": 1, "follower": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -196,6 +196,9 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 	if msg.GetType() == raftpb.MsgAppResp || msg.GetType() == raftpb.MsgHeartbeatResp {
 		in.hooks.Responded(from)
 	}
+	if msg.GetType() == raftpb.MsgApp {
+		skipCommitted(msg, in.raft.BasicStatus().GetCommit())
+	}
 	defer func() {
 		cause := recover()
 		if cause == nil {
@@ -213,6 +216,23 @@ func (in *Inbox) Step(from port.MemberID, msg *raftpb.Message) (err error) {
 			msg.GetTerm(), msg.GetIndex(), msg.GetCommit(), string(raftPanic), dataLostAdvice))
 	}()
 	return in.raft.Step(msg)
+}
+
+var markResentCommitted = mark.New("a resent append begins below the follower's commit index")
+
+// skipCommitted makes an append begin at the follower's commit index, as Raft ignores all of one
+// that begins below it. A leader resends from the last acknowledged entry, and a follower with a
+// slow disk has committed more than that.
+func skipCommitted(msg *raftpb.Message, commit uint64) {
+	entries := msg.GetEntries()
+	if msg.GetIndex() >= commit || commit-msg.GetIndex() >= uint64(len(entries)) {
+		return
+	}
+	markResentCommitted.Hit()
+	n := commit - msg.GetIndex()
+	msg.Index = new(commit)
+	msg.LogTerm = new(entries[n-1].GetTerm())
+	msg.Entries = entries[n:]
 }
 
 // rejectIfDataLost reports whether a message proves that acknowledged entries are missing from this

@@ -39,8 +39,7 @@ type stream struct {
 	pending *raftpb.Message
 	// bytes is the total EntryBytes of pending.
 	bytes int64
-	// resend is set if the follower may already have the first entry of pending. A follower ignores
-	// a whole append that begins below its commit index, so no new entries may join this one.
+	// resend is set if the follower may already have the first entry of pending.
 	resend bool
 	// sentCommit and sentLast are the commit index and the last index of the last message sent.
 	sentCommit, sentLast uint64
@@ -70,7 +69,7 @@ func (o *Outbox) Add(msg *raftpb.Message) {
 	case supersedes(msg, s.pending):
 		markAcksMerged.Hit()
 		s.pending = msg
-	case continues(msg, s.pending) && !s.resend && (bytes == 0 || s.bytes+bytes <= o.maxBytes):
+	case continues(msg, s.pending) && (bytes == 0 || s.bytes+bytes <= o.maxBytes):
 		markAppendsMerged.Hit()
 		s.pending.Entries = append(s.pending.Entries, msg.GetEntries()...)
 		s.pending.Commit = msg.Commit

@@ -223,7 +223,7 @@ func TestSimulate_SeedsKeepAllInvariantsAndReachEverything(t *testing.T) {
 	}
 	var sum sim.Totals
 	simulateAll(t, runs, &sum)
-	files, err := filepath.Glob("testdata/plans/*.plan")
+	files, err := filepath.Glob("testdata/*/*.plan")
 	if err != nil || len(files) == 0 {
 		t.Fatal("there are no plans", err)
 	}
@@ -289,31 +289,6 @@ func TestSimulate_SeedsKeepAllInvariantsAndReachEverything(t *testing.T) {
 	for _, m := range sum.Marks.Missing(false) {
 		t.Errorf("no seed has reached this (%s): %s. If `detcd-sim -marks` says that many seeds reach it, add one of them to the list above; if few do, declare it with mark.Rare; "+
 			"if none does any more, something has stopped doing its work", m.Where, m.Name)
-	}
-}
-
-// In the plans of testdata/slow, several faults at once slow the recovery too much. One that passes
-// is no longer a known limit, and belongs in testdata/plans.
-func TestSimulate_SlowPlansStillFail(t *testing.T) {
-	suite.Long(t, suite.Deterministic)
-	files, err := filepath.Glob("testdata/*/*.plan")
-	if err != nil || len(files) == 0 {
-		t.Fatal("there are no plans", err)
-	}
-	for _, file := range files {
-		switch filepath.Base(filepath.Dir(file)) {
-		case "plans": // the test above runs it
-		case "slow":
-			p, err := sim.ReadPlanFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if r := sim.Simulate(sim.Options{Plan: p}); r.Failure == nil {
-				t.Errorf("%s passes: move it to testdata/plans", file)
-			}
-		default:
-			t.Errorf("no test runs %s: move it to testdata/plans or testdata/slow", file)
-		}
 	}
 }
 

@@ -71,10 +71,10 @@ func (r *report) leaderPenalty() leaderPenalty {
 // leadershipPolicy decides whether a leader gives up its role. It has two rules:
 //
 //   - The leader transfers to a follower that has a lesser handicap.
-//   - It steps down if it cannot store writes, no transfer can work, and a survey shows a quorum
-//     without it that can. Otherwise it stays: it still serves.
+//   - It steps down if it cannot store writes, or only with a low or slow disk, no transfer can
+//     work, and a survey shows a quorum without it that can. Otherwise it stays: it still serves.
 //
-// Latency triggers neither: a distant leader stays, as in etcd.
+// Network latency triggers neither: a distant leader stays, as in etcd.
 type leadershipPolicy struct {
 	// transfers and stepDowns outlast a term, so that members cannot pass leadership back and forth.
 	transfers, stepDowns backoff
@@ -104,7 +104,7 @@ const (
 	reasonImpaired = "this member's disk is low on space"
 	reasonAvoids   = "this member avoids it"
 	reasonFailed   = "the leadership transfer has failed"
-	reasonStuck    = "nothing commits, or only with a disk that is low on space"
+	reasonStuck    = "nothing commits, or only with a disk that is slow or low on space"
 )
 
 // Durations in election timeouts.
@@ -144,7 +144,8 @@ func (t leadershipPolicy) next(l *leadership) (leadershipPolicy, move) {
 	own := l.self.leaderPenalty()
 	stuck := l.now.Sub(t.progressAt) > stuckTimeouts*l.election+t.queueing
 	lacksSpace := l.needsLowVoter()
-	troubled := own > avoids || stuck || lacksSpace
+	slow := l.needsSlowVoter()
+	troubled := own > avoids || stuck || lacksSpace || slow
 	t.transferred = t.transferred && troubled
 	wantsOut := troubled || own == avoids && l.successor(l.isPreferred) != nil
 	m := move{peerProbe: wantsOut}
@@ -156,7 +157,8 @@ func (t leadershipPolicy) next(l *leadership) (leadershipPolicy, move) {
 	markNoneBetter.HitIf(to == nil && own != avoids)
 	recent := l.now.Sub(t.transfers.at) < retryTimeouts*l.election
 	failed := own > avoids && t.transferred && to != nil && recent
-	stuck = stuck || lacksSpace && l.anyReports(otherQuorumHasSpace)
+	stuck = stuck || lacksSpace && l.anyReports(otherQuorumHasSpace) ||
+		slow && l.anyReports(otherQuorumIsFast)
 	switch {
 	case failed && l.anyReports(otherQuorum):
 		m = move{stepDown: true, reason: reasonFailed}
@@ -229,7 +231,32 @@ func (l *leadership) successor(eligible func(*follower) bool) (best *follower) {
 }
 
 func (l *leadership) hasFastDisk(f *follower) bool {
-	return f.walLatency <= max(l.election/2, l.self.walLatency)
+	return f.walLatency <= max(slowWAL(l.election), l.self.walLatency)
+}
+
+// slowWAL is the latency above which a WAL counts as slow.
+func slowWAL(election time.Duration) time.Duration { return election / 2 }
+
+// needsSlowVoter reports that each quorum that the leader hears has a slow WAL, and that it misses
+// a voter that another leader may reach.
+func (l *leadership) needsSlowVoter() bool {
+	voters, heard, fast := 0, 0, 0
+	count := func(f *follower, fresh bool) {
+		voters++
+		if fresh {
+			heard++
+		}
+		if fresh && f.walLatency <= slowWAL(l.election) {
+			fast++
+		}
+	}
+	count(&l.self, true)
+	for i := range l.followers {
+		if f := &l.followers[i]; f.voter {
+			count(f, f.fresh)
+		}
+	}
+	return fast <= voters/2 && heard > voters/2 && heard < voters
 }
 
 // needsLowVoter reports that the leader commits only under the NOSPACE alarm, and misses a voter

@@ -81,15 +81,15 @@ func (m *Monitor) quorumRTT(now, since port.Instant) time.Duration {
 	})
 }
 
-// probeFlags returns a follower's surveyed, otherQuorum and otherQuorumHasSpace.
+// probeFlags returns a follower's probed, and what it knows of another quorum.
 func (m *Monitor) probeFlags(now port.Instant) flags {
 	if !m.peerProbe.active || !slices.Contains(m.env.ConfState().GetVoters(), uint64(m.env.ID())) {
 		return 0
 	}
 	timeout, leader := m.env.ElectionTimeout(), m.peer(m.env.Leader())
-	reaches := func(unwanted flags) bool {
+	reaches := func(unwanted flags, maxWAL time.Duration) bool {
 		counts := func(r report) bool {
-			return r.walLatency <= maxWALTimeouts*timeout && !r.flags.has(unwanted)
+			return r.walLatency <= maxWAL && !r.flags.has(unwanted)
 		}
 		silence := m.quorumMax(0, func(p *peer) time.Duration {
 			if p == leader || p.echoedAt == 0 || !counts(p.pong) {
@@ -100,5 +100,7 @@ func (m *Monitor) probeFlags(now port.Instant) flags {
 		return silence <= timeout && counts(m.pong(0))
 	}
 	return probed.when(now.Sub(m.peerProbe.since) >= probeTimeouts*timeout) |
-		otherQuorum.when(reaches(0)) | otherQuorumHasSpace.when(reaches(lowOnDisk))
+		otherQuorum.when(reaches(0, maxWALTimeouts*timeout)) |
+		otherQuorumHasSpace.when(reaches(lowOnDisk, maxWALTimeouts*timeout)) |
+		otherQuorumIsFast.when(reaches(lowOnDisk, slowWAL(timeout)/2))
 }

@@ -61,6 +61,8 @@ const (
 	// otherQuorumHasSpace is otherQuorum among the members that are not lowOnDisk.
 	otherQuorumHasSpace
 	_ // version 0.3.0: the leader has stepped down
+	// otherQuorumIsFast is otherQuorum among the members with fast disks and enough space.
+	otherQuorumIsFast
 )
 
 func (f flags) has(flag flags) bool { return f&flag != 0 }

@@ -143,6 +143,7 @@ func (s *script) reads() string {
 var flagNames = map[string]flags{
 	"low": lowOnDisk, "exhausted": lowOnDisk | outOfSpace, "avoids": avoidsLeadership,
 	"other-quorum": otherQuorum, "other-quorum-with-space": otherQuorum | otherQuorumHasSpace,
+	"other-fast-quorum": otherQuorum | otherQuorumHasSpace | otherQuorumIsFast,
 }
 
 // members parses lines such as "m2 lagging low wal=2s match=9".

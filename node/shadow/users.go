@@ -80,20 +80,24 @@ func (c *client) reportsAuthRevision() bool {
 // pollUsersOfOldSource copies the users periodically, and once authentication is enabled. Calls
 // with root's certificate succeed either way, so only a login shows that.
 func (l *Leader) pollUsersOfOldSource(step uint64, endpoint string, done func(error)) {
-	switch {
-	case l.Now().Sub(l.usersSyncedAt) >= l.Compare:
+	refreshIfDue := func() {
+		if l.Now().Sub(l.usersSyncedAt) < l.Compare {
+			done(nil)
+			return
+		}
 		l.refreshUsers(step, done)
-	case l.state().Users.Enabled:
-		done(nil)
-	default:
-		l.fetchAuthEnabled(endpoint, done, func(enabled bool) {
-			if !enabled {
-				l.setRootOnly(false, done)
-				return
-			}
-			l.refreshChangedUsers(step, true, done)
-		})
 	}
+	if l.state().Users.Enabled {
+		refreshIfDue()
+		return
+	}
+	l.fetchAuthEnabled(endpoint, done, func(enabled bool) {
+		if enabled {
+			l.refreshChangedUsers(step, true, done)
+			return
+		}
+		l.setRootOnly(false, then(done, refreshIfDue))
+	})
 }
 
 var errUnprotected = errors.New("no keys are copied, as the source has enabled authentication, " +
@@ -103,8 +107,8 @@ var errUnprotected = errors.New("no keys are copied, as the source has enabled a
 // the source has authentication, a deleted user must not see its later writes.
 func (l *Leader) refreshChangedUsers(step uint64, authEnabled bool, done func(error)) {
 	l.refreshUsers(step, func(err error) {
-		if err == nil {
-			done(nil)
+		if err == nil || errors.Is(err, errRetry) {
+			done(err)
 			return
 		}
 		l.setRootOnly(authEnabled, func(error) { done(err) }) // the next round retries
@@ -119,7 +123,8 @@ func unprotected(f *statemachine.Following) bool {
 // refreshUsers is syncUsers, unless it is too soon, or a backlog's snapshot will bring the users.
 func (l *Leader) refreshUsers(step uint64, done func(error)) {
 	began := l.Now()
-	if began < l.usersPausedUntil || l.feed == nil && l.farBehind() {
+	backlog := l.feed == nil && l.farBehind() && !unprotected(l.state())
+	if began < l.usersPausedUntil || backlog {
 		done(nil)
 		return
 	}

@@ -155,3 +155,34 @@ func TestUsers_KeysStayProtectedWhileChangedOnesCannotBeRead(t *testing.T) {
 		}
 	}
 }
+
+func TestUsers_APausedShadowRetriesWhenItIsFarBehind(t *testing.T) {
+	r := newRigAt(t, format.GuardedShadows, "a").following()
+	r.Backlog = 100
+	db := r.database()
+	r.auth, r.authRevision = true, 6
+	r.pass(5 * time.Second)
+	r.deliver("secret", 0)
+	r.pass(time.Second)
+	r.head += 5 * int64(r.Backlog)
+	r.pass(2 * time.Second)
+	r.snapshot = db
+	before := r.snapshots
+	r.pass(time.Minute)
+	if r.snapshots == before {
+		t.Error("no download is tried again")
+	}
+}
+
+func TestUsers_AnOverdueCopyDoesNotHideThatAuthenticationBegins(t *testing.T) {
+	r := newRigAt(t, format.GuardedShadows, "a")
+	r.version, r.Compare = "3.4.40", 10*time.Minute
+	r.following().pass(r.Compare + time.Minute)
+	r.auth = true
+	r.pass(time.Minute)
+	r.deliver("secret", 0)
+	r.pass(time.Second)
+	if r.View().Revision() == r.head {
+		t.Error("a key is copied, and anyone can read it")
+	}
+}

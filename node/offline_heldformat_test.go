@@ -49,6 +49,26 @@ func TestForceNewCluster_AFailureInAHeldFormatLeavesNoCopy(t *testing.T) {
 	}
 }
 
+func TestForceNewCluster_ACrashLoopInAHeldFormatLeavesOneCopy(t *testing.T) {
+	s := heldSurvivor(t)
+	var counts []int
+	for range 3 {
+		crashed := s.Disk().Clone()
+		if _, _, err := offline.ForceNewCluster(s.Config(), s.Ports()); err != nil {
+			t.Fatal(err)
+		}
+		written := append(s.Names("snap-"), s.Names("values-")...)
+		for _, name := range written {
+			crashed.Put(name, s.Disk().Content(name)) // all but the WAL's batch
+		}
+		s.SetDisk(crashed)
+		counts = append(counts, len(written))
+	}
+	if counts[2] != counts[0] {
+		t.Errorf("the attempts leave %v files", counts)
+	}
+}
+
 // The operator then repeats the forced start, or brings all members back.
 func TestForceNewCluster_SurvivesACrashInAHeldFormat(t *testing.T) {
 	for _, repeats := range []bool{false, true} {

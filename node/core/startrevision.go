@@ -49,7 +49,7 @@ func StartRevision(now time.Time, known int64) (start int64, exact bool) {
 // ahead of the clock would share revisions with those that begin in the next 10,000 s.
 func GapAfter(now time.Time, last, known int64) logentry.Gap {
 	known = max(known, last)
-	// While it runs, an unusable clock still separates two clusters that continue the same data.
+	// While it runs, an unusable clock still gives two clusters of the same data different starts.
 	// A wrong one counts in milliseconds, as the decades of its error would give 15 digits.
 	var elapsed int64
 	switch clock, limit := revisionClock(now, known); {

@@ -1,13 +1,16 @@
 package offline
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/storage"
+	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -42,17 +45,58 @@ func (r *replayedMember) forceInHeldFormat(
 	r.machine.ApplyNothing(at.Index, at.Term)
 	r.machine.SetConfState(at.ConfState)
 	r.machine.SkipRevisions(first - r.machine.Revision())
-	if _, err := r.checkOrDropLost(false); err != nil {
-		return wal.Batch{}, fmt.Errorf("%w. A forced start in a held format copies all values. To "+
+	_, err := r.checkOrDropLost(false)
+	if _, lost := errors.AsType[*LostError](err); lost {
+		err = fmt.Errorf("%w. A forced start in a held format copies all values. To "+
 			"go on without these, see docs/offline.md#lost-values", err)
 	}
+	if err == nil {
+		err = r.removeCopy(at) // of an attempt that was killed
+	}
+	if err != nil {
+		return wal.Batch{}, err
+	}
 	disk := r.ports.SnapshotDisk
-	err := r.copyTo(r.config, disk, func(content io.Reader, files *values.Files) error {
+	err = r.copyTo(r.config, disk, func(content io.Reader, files *values.Files) error {
 		_, err := storage.WriteSnapshot(&r.config, disk, at, content, files)
 		return err
 	})
 	if err != nil {
-		return wal.Batch{}, fmt.Errorf("write a snapshot: %w", err)
+		return wal.Batch{}, fmt.Errorf("write a snapshot: %w", errors.Join(err, r.removeCopy(at)))
 	}
 	return wal.Batch{Snapshot: &at, HardState: hardState}, nil
+}
+
+// removeCopy removes the snapshot at a mark that the WAL does not record, and the value files that
+// no other snapshot references. Otherwise a crash loop would fill the disk.
+func (r *replayedMember) removeCopy(at wal.SnapshotMark) error {
+	disk := r.ports.SnapshotDisk
+	all, err := snapshot.List(disk)
+	if err != nil {
+		return err
+	}
+	var referenced []uint32
+	for _, s := range all {
+		if s.Index == at.Index && s.Term == at.Term {
+			if err := errors.Join(disk.Remove(s.Name), disk.SyncDir()); err != nil {
+				return err
+			}
+			continue
+		}
+		numbers, err := snapshot.Files(disk, s.Index, s.Term, r.config.KnownFormat)
+		if err != nil {
+			return nil // a damaged snapshot may reference any file
+		}
+		referenced = append(referenced, numbers...)
+	}
+	files, err := storage.OpenValues(r.config, disk)
+	if err != nil {
+		return err
+	}
+	for _, file := range files.List() {
+		if !slices.Contains(referenced, file.Number) {
+			err = errors.Join(err, files.Remove(file.Number))
+		}
+	}
+	return errors.Join(err, files.Close())
 }

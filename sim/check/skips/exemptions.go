@@ -85,7 +85,8 @@ var (
 		"a token is refused after the upgrade to format 15, or its issuer's removal or eighth restart")
 )
 
-// A liveness check is skipped or relaxed.
+// A client is not served in time, although a quorum works. Each of these needs a measurement that
+// etcd does no better, and a line in the manual: sim/DESIGN.md lists both.
 var (
 	ErraticMember = exemption("erratic member",
 		"a member outside the core loses some of its messages")
@@ -103,12 +104,16 @@ var (
 		"a member that receives a forwarded write within a snapshot does not learn its result")
 	NoPreVote = exemption("no pre-vote",
 		"a member outside the core disrupts the leader, and is stopped")
+	StalledDisk = exemption("stalled disk",
+		"a member whose fsync took an election timeout may refuse reads")
+)
+
+// A liveness check gives no verdict, as the run has not met its precondition.
+var (
 	LateTerm = exemption("late term",
 		"a higher term from the time of the faults arrives late; the check starts over")
 	RefusedProbe = exemption("refused probe",
 		"an alarm, a new password or a full queue refuses it in time")
-	StalledDisk = exemption("stalled disk",
-		"a member whose fsync took an election timeout may refuse reads")
 	UnboundedWait = exemption("unbounded wait",
 		"physical compactions and value repairs have no deadline in faults")
 	LeaderChange = exemption("leader change",

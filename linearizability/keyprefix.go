@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/search"
 )
 
@@ -67,7 +68,7 @@ func forEachKey(m protoreflect.Message, visit func(protoreflect.Message, field))
 // format is FormatMessage with abbreviated keys.
 func (p keyPrefix) format(message proto.Message) string {
 	if p == nil {
-		return FormatMessage(message)
+		return observed.FormatMessage(message)
 	}
 	message = proto.Clone(message)
 	forEachKey(message.ProtoReflect(), func(m protoreflect.Message, f field) {
@@ -75,7 +76,7 @@ func (p keyPrefix) format(message proto.Message) string {
 			m.Set(f, protoreflect.ValueOfBytes(slices.Concat([]byte("P"), rest)))
 		}
 	})
-	return FormatMessage(message)
+	return observed.FormatMessage(message)
 }
 
 // legend returns the line that explains the abbreviation, if there is one.
@@ -83,5 +84,5 @@ func (p keyPrefix) legend() string {
 	if p == nil {
 		return ""
 	}
-	return "\nP is " + formatBytes(p, len(p))
+	return "\nP is " + observed.FormatBytes(p, len(p))
 }

@@ -1,3 +1,11 @@
+// Package linearizability checks that an etcd-compatible cluster keeps its guarantees.
+//
+// A [Recorder] records your clients' calls and watches. [Recording.Check] judges them by the
+// responses alone, and gives a [Result] with one of three values of [Verdict]. [Recording.Save] and
+// [Load] share the files of `detcdctl check linearizability`.
+//
+// This package stays compatible between releases. Its subpackages do not: search has the
+// algorithm, and the others serve detcd's simulator (see package observed).
 package linearizability
 
 import (

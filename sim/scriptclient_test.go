@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
@@ -146,11 +146,11 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) {
 }
 
 // outcome says what came of a request.
-func outcome(o *linearizability.Operation) string {
+func outcome(o *observed.Operation) string {
 	switch {
-	case o.Outcome == linearizability.Succeeded:
+	case o.Outcome == observed.Succeeded:
 		return story.Text{Message: o.Response}.String()
-	case o.Outcome == linearizability.Rejected:
+	case o.Outcome == observed.Rejected:
 		return fmt.Sprintf("refused: %v", o.Err)
 	case o.Err == nil:
 		return "no answer: nobody knows what came of it"
@@ -257,7 +257,7 @@ func (c command) look(name string) {
 	s.TimeToLive()
 	c.until("there is an answer", func() bool { return len(s.Lease.TimeToLives) > before })
 	l := s.Lease.TimeToLives[before]
-	if l.Outcome == linearizability.Rejected {
+	if l.Outcome == observed.Rejected {
 		c.say("%s's lease is gone", name)
 		return
 	}
@@ -268,7 +268,7 @@ func (c command) look(name string) {
 func (c command) lock(name string) {
 	a, r := c.actor(name), c.r
 	rec := &locks.Record{Client: a.session.Client.ID, Name: client.LockName, Lease: a.session.Lease, Call: r.Stamp(),
-		Return: linearizability.Never, Until: leases.Forever}
+		Return: observed.Never, Until: leases.Forever}
 	r.Clients.Locks, a.lock = append(r.Clients.Locks, rec), rec
 	a.session.Calls.Invoke(r.Setup.Timeout*6, &v3lockpb.LockRequest{Name: rec.Name, Lease: rec.Lease.ID}, func(p client.Reply) {
 		resp, ok := p.Value.(*v3lockpb.LockResponse)
@@ -276,7 +276,7 @@ func (c command) lock(name string) {
 			c.say("%s did not get the lock: %v", name, p.Value)
 			return
 		}
-		rec.Outcome, rec.Key, rec.From, rec.Return = linearizability.Succeeded, resp.GetKey(), r.Now(), r.Stamp()
+		rec.Outcome, rec.Key, rec.From, rec.Return = observed.Succeeded, resp.GetKey(), r.Now(), r.Stamp()
 		c.say("%s has the lock", name)
 	})
 }

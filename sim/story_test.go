@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/setup"
@@ -143,7 +143,7 @@ func TestReplay_OfAnInstalledProgramNeedsNoClone(t *testing.T) {
 func TestNamed_PutsNamesInThePlaceOfIDs(t *testing.T) {
 	r := scenario.New(setup.Setup{Members: 3, Drift: make([]int64, 3)}, nil, false)
 	id := uint64(r.Replicas[1].Peer.ID)
-	v := linearizability.NewViolation("x", nil, "member %x says that %x leads, %d", id, id, id)
+	v := observed.NewViolation("x", nil, "member %x says that %x leads, %d", id, id, id)
 	if got := r.Named(v.Message); got != "m1 says that m1 leads, m1" {
 		t.Errorf("got %q", got)
 	}

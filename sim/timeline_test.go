@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/fault"
 	"github.com/detcd/detcd/sim/report/timeline"
 	"github.com/detcd/detcd/sim/scenario"
@@ -76,11 +76,11 @@ func TestTimeline_EndsAtTheViolation(t *testing.T) {
 	defer r.Close()
 	r.timeline = timeline.Record(r.Clients)
 	r.runPhases()
-	op := slices.IndexFunc(r.Clients.History, func(o linearizability.Operation) bool {
-		return o.Outcome == linearizability.Succeeded
+	op := slices.IndexFunc(r.Clients.History, func(o observed.Operation) bool {
+		return o.Outcome == observed.Succeeded
 	})
 	r.Checking = true
-	r.Violated(linearizability.NewViolation("linearizability", []int{op}, "a stale read"))
+	r.Violated(observed.NewViolation("linearizability", []int{op}, "a stale read"))
 	got := r.timeline.Report("COMMAND")
 	at := time.Duration(r.Clients.History[op].Return)
 	wantInOrder(t, got, fmt.Sprintf(` %.1fs +-- INVARIANT VIOLATED`, at.Seconds()),

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/storage/wal"
@@ -242,7 +242,7 @@ func (d *walDump) printRequests(rec *dumpRecord, e *logentry.Proposal) error {
 				return err
 			}
 		}
-		text := linearizability.FormatMessage(msg)
+		text := observed.FormatMessage(msg)
 		if rec.User != "" {
 			text += " (by " + rec.User + ")"
 		}

@@ -14,8 +14,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Leases of real processes keep what package linearizability says is promised of them, by the clock of their holders, while leaders are
@@ -83,9 +83,9 @@ func (p *leaseInvariants) act(call func() (gone bool, err error)) (a leases.Time
 	case err != nil:
 		a.Until = leases.Forever // it may still take effect
 	case gone:
-		a.Outcome, a.Until = linearizability.Rejected, p.now()
+		a.Outcome, a.Until = observed.Rejected, p.now()
 	default:
-		a.Outcome, a.Until = linearizability.Succeeded, p.now()
+		a.Outcome, a.Until = observed.Succeeded, p.now()
 	}
 	return a, err
 }
@@ -163,7 +163,7 @@ func (p *leaseInvariants) renew(limited func() (context.Context, context.CancelF
 		return ttl == 0, err
 	})
 	p.note(func() { r.Renewals = append(r.Renewals, leases.TTLCall{TimedCall: a, TTL: ttl}) })
-	return a.Outcome == linearizability.Rejected
+	return a.Outcome == observed.Rejected
 }
 
 func (p *leaseInvariants) look(limited func() (context.Context, context.CancelFunc), client *clientv3.Client, r *leases.Record) {
@@ -231,11 +231,11 @@ func (p *leaseInvariants) judge(markers []markerSeen) {
 	for _, r := range p.records {
 		of[r.ID] = r
 	}
-	var log []linearizability.Applied
-	var when []linearizability.Timestamp
+	var log []observed.Applied
+	var when []observed.Timestamp
 	apply := func(time int64, request *pb.InternalRaftRequest) {
-		when = append(when, linearizability.Timestamp{Stamp: uint64(len(when) + 1), Time: time})
-		log = append(log, linearizability.Applied{Index: uint64(len(when)), Request: request})
+		when = append(when, observed.Timestamp{Stamp: uint64(len(when) + 1), Time: time})
+		log = append(log, observed.Applied{Index: uint64(len(when)), Request: request})
 	}
 	var judged []*leases.Record
 	renewals, looks, ended := 0, 0, 0
@@ -264,7 +264,7 @@ func (p *leaseInvariants) judge(markers []markerSeen) {
 	if len(judged) == 0 || renewals == 0 || ended != len(judged) {
 		p.t.Error(errors.New("every lease must have ended, and some must have been renewed: this test tested less than it means to"))
 	}
-	committed := linearizability.NewCommittedLog(log, func(index uint64) linearizability.Timestamp { return when[index-1] })
+	committed := observed.NewCommittedLog(log, func(index uint64) observed.Timestamp { return when[index-1] })
 	// All clocks are one here. What they are read with may still differ by a little.
 	if v := leases.Check(committed, judged, nil,
 		leases.Bounds{Drift: 100, Now: p.now()}); v != nil {

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
@@ -34,8 +34,8 @@ type Call struct {
 
 // Run is the input of Check.
 type Run struct {
-	CommittedLog *linearizability.CommittedLog
-	History      linearizability.History
+	CommittedLog *observed.CommittedLog
+	History      observed.History
 	Calls        []*Call
 	Watches      []*watches.Record
 	// TokenExpired reports whether a token may have expired by a true time.
@@ -51,7 +51,7 @@ const (
 
 // Check checks all invariants of this package. It returns how many calls were allowed and denied
 // while authentication was enabled.
-func Check(r Run) (Tally, *linearizability.Violation) {
+func Check(r Run) (Tally, *observed.Violation) {
 	rp := newReplay(r.CommittedLog)
 	for i := range r.History {
 		r.addEarlyRejection(rp, i)
@@ -93,33 +93,33 @@ func (r *Run) tokenMayHaveExpired(caller model.Caller, err error, trueTime int64
 // its member may have had must also reject it.
 func (r *Run) addEarlyRejection(rp *replay, i int) {
 	o := &r.History[i]
-	if o.Index > 0 || o.Outcome != linearizability.Rejected || !isAuthError(o.Err) || r.tokenMayHaveExpired(o.Caller, o.Err, int64(o.Return)) {
+	if o.Index > 0 || o.Outcome != observed.Rejected || !isAuthError(o.Err) || r.tokenMayHaveExpired(o.Caller, o.Err, int64(o.Return)) {
 		return
 	}
-	rp.add(&decision{from: 0, to: r.CommittedLog.AppliedByStamp(o.Return), caller: o.Caller, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *linearizability.Violation {
-		return linearizability.NewViolation(invariantCalls, []int{i}, "op %d of %s was denied (%s), but no state denies it: %s", i, describeCaller(o.Caller), rpctypes.ErrorDesc(o.Err), linearizability.FormatMessage(o.Request))
+	rp.add(&decision{from: 0, to: r.CommittedLog.AppliedByStamp(o.Return), caller: o.Caller, requests: []proto.Message{o.Request}, err: o.Err, violation: func() *observed.Violation {
+		return observed.NewViolation(invariantCalls, []int{i}, "op %d of %s was denied (%s), but no state denies it: %s", i, describeCaller(o.Caller), rpctypes.ErrorDesc(o.Err), observed.FormatMessage(o.Request))
 	}})
 }
 
 func (r *Run) addCall(rp *replay, c *Call) {
 	if c.StillOpen {
 		end := len(r.CommittedLog.Log())
-		rp.add(&decision{from: end, to: end, running: true, caller: c.Caller, requests: impliedRequests(c.Request), violation: func() *linearizability.Violation {
-			return linearizability.NewViolation(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.Caller), linearizability.FormatMessage(c.Request)).
-				WithSubject(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
+		rp.add(&decision{from: end, to: end, running: true, caller: c.Caller, requests: impliedRequests(c.Request), violation: func() *observed.Violation {
+			return observed.NewViolation(invariantObserveEnds, nil, "the call of client %d as %s is still open at the end, without permission: %s", c.Client, describeCaller(c.Caller), observed.FormatMessage(c.Request)).
+				WithSubject(observed.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From}})
 		}})
 		return
 	}
 	if c.At == 0 || c.Err != nil && !isAuthError(c.Err) || r.tokenMayHaveExpired(c.Caller, c.Err, c.At) {
 		return
 	}
-	violation := func() *linearizability.Violation {
+	violation := func() *observed.Violation {
 		verdict := "allowed"
 		if c.Err != nil {
 			verdict = "denied (" + rpctypes.ErrorDesc(c.Err) + ")"
 		}
-		return linearizability.NewViolation(invariantCalls, nil, "client %d made a call as %s that was %s at %s. No state between entries %d and %d agrees: %s", c.Client, describeCaller(c.Caller), verdict,
-			linearizability.FormatTime(c.At), c.From, c.To, linearizability.FormatMessage(c.Request)).WithSubject(linearizability.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From, c.To}, Until: uint64(c.At)})
+		return observed.NewViolation(invariantCalls, nil, "client %d made a call as %s that was %s at %s. No state between entries %d and %d agrees: %s", c.Client, describeCaller(c.Caller), verdict,
+			observed.FormatTime(c.At), c.From, c.To, observed.FormatMessage(c.Request)).WithSubject(observed.Subject{Clients: []int{c.Client}, Entries: []uint64{c.From, c.To}, Until: uint64(c.At)})
 	}
 	d := decision{from: rp.stateAfter(c.From), to: rp.stateAfter(c.To), caller: c.Caller, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
 	if c.Err != nil {
@@ -195,17 +195,17 @@ func (r *Run) addWatch(rp *replay, i int, w *watches.Record) {
 		case resp.GetCanceled(), len(resp.GetEvents()) == 0 && !resp.GetCreated():
 			continue
 		}
-		d.violation = func() *linearizability.Violation {
-			return linearizability.NewViolation(invariantWatchEvents, nil, "watch %d of %s (%s) received a response from the state after entry %d: %s %s. That state's permissions contradict it", i, describeCaller(w.Caller),
-				linearizability.FormatMessage(w.Request), received.Applied, linearizability.FormatMessage(resp), resp.GetCancelReason()).WithSubject(linearizability.Subject{Watches: []int{i}, Entries: []uint64{received.Applied}, Until: received.Stamp})
+		d.violation = func() *observed.Violation {
+			return observed.NewViolation(invariantWatchEvents, nil, "watch %d of %s (%s) received a response from the state after entry %d: %s %s. That state's permissions contradict it", i, describeCaller(w.Caller),
+				observed.FormatMessage(w.Request), received.Applied, observed.FormatMessage(resp), resp.GetCancelReason()).WithSubject(observed.Subject{Watches: []int{i}, Entries: []uint64{received.Applied}, Until: received.Stamp})
 		}
 		rp.add(&d)
 	}
 	if open && w.Live {
 		end := len(r.CommittedLog.Log())
-		rp.add(&decision{from: end, to: end, running: true, caller: w.Caller, requests: []proto.Message{w.Request}, violation: func() *linearizability.Violation {
-			return linearizability.NewViolation(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.Caller), linearizability.FormatMessage(w.Request)).
-				WithSubject(linearizability.Subject{Watches: []int{i}})
+		rp.add(&decision{from: end, to: end, running: true, caller: w.Caller, requests: []proto.Message{w.Request}, violation: func() *observed.Violation {
+			return observed.NewViolation(invariantWatchEnds, nil, "watch %d of %s (%s) is still open at the end, without permission", i, describeCaller(w.Caller), observed.FormatMessage(w.Request)).
+				WithSubject(observed.Subject{Watches: []int{i}})
 		}})
 	}
 }

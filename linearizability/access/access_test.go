@@ -9,10 +9,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/access"
 	"github.com/detcd/detcd/linearizability/logtest"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
@@ -22,13 +22,13 @@ var (
 )
 
 // story is a log in which ann may read the keys under a/ and e/ from entry 7 on, no more those under a/ from 8 on, and has another password from 9 on.
-func story() *linearizability.CommittedLog {
+func story() *observed.CommittedLog {
 	reads := func(key, end string) *pb.InternalRaftRequest {
 		return &pb.InternalRaftRequest{AuthRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{Name: "reader",
 			Perm: &authpb.Permission{PermType: authpb.Permission_READ, Key: []byte(key), RangeEnd: []byte(end)}}}
 	}
 	by := &pb.RequestHeader{Username: root.User, AuthRevision: root.Revision}
-	var log []linearizability.Applied
+	var log []observed.Applied
 	for i, r := range []*pb.InternalRaftRequest{
 		{AuthUserAdd: &pb.AuthUserAddRequest{Name: "root", HashedPassword: "x"}},
 		{AuthUserGrantRole: &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}},
@@ -40,9 +40,9 @@ func story() *linearizability.CommittedLog {
 		{Header: by, AuthRoleRevokePermission: &pb.AuthRoleRevokePermissionRequest{Role: "reader", Key: []byte("a/"), RangeEnd: []byte("a0")}},
 		{Header: by, AuthUserChangePassword: &pb.AuthUserChangePasswordRequest{Name: "ann", HashedPassword: "y"}},
 	} {
-		log = append(log, linearizability.Applied{Index: uint64(i + 1), Request: r})
+		log = append(log, observed.Applied{Index: uint64(i + 1), Request: r})
 	}
-	return linearizability.NewCommittedLog(log, logtest.ApplyTime)
+	return observed.NewCommittedLog(log, logtest.ApplyTime)
 }
 
 func never(model.Caller, int64) bool { return false }
@@ -111,11 +111,11 @@ func TestATokenMayHaveRunOut(t *testing.T) {
 }
 
 func TestARefusalWithoutAPlaceHasItsState(t *testing.T) {
-	refused := func(by model.Caller, err error) linearizability.History {
-		return linearizability.History{{Caller: by, Call: 1, Return: 5000, Request: &pb.CompactionRequest{}, Outcome: linearizability.Rejected, Err: err}}
+	refused := func(by model.Caller, err error) observed.History {
+		return observed.History{{Caller: by, Call: 1, Return: 5000, Request: &pb.CompactionRequest{}, Outcome: observed.Rejected, Err: err}}
 	}
 	for _, c := range []struct {
-		history linearizability.History
+		history observed.History
 		want    string
 	}{
 		{refused(ann, rpctypes.ErrGRPCPermissionDenied), ""}, {refused(root, rpctypes.ErrGRPCPermissionDenied), does}, {refused(root, rpctypes.ErrGRPCInvalidAuthToken), does},
@@ -158,7 +158,7 @@ func TestWatchesTellWhatTheirClientsMaySee(t *testing.T) {
 // Setting the same password ends a watch only if its member may never have accepted the token.
 func TestAWatchOutlastsOnlyAnAcceptedToken(t *testing.T) {
 	// Authentication is enabled by entry 7, and entry 8 sets ann's same password.
-	log := append(story().Log()[:7:7], linearizability.Applied{Index: 8,
+	log := append(story().Log()[:7:7], observed.Applied{Index: 8,
 		Request: &pb.InternalRaftRequest{
 			Header: &pb.RequestHeader{Username: root.User, AuthRevision: root.Revision},
 			AuthUserChangePassword: &pb.AuthUserChangePasswordRequest{
@@ -190,7 +190,7 @@ func TestAWatchOutlastsOnlyAnAcceptedToken(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			run := access.Run{
-				CommittedLog: linearizability.NewCommittedLog(log, logtest.ApplyTime),
+				CommittedLog: observed.NewCommittedLog(log, logtest.ApplyTime),
 				TokenExpired: never,
 			}
 			stream := new(watches.Stream)

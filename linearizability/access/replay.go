@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
@@ -21,7 +21,7 @@ type decision struct {
 	running   bool // it is about a watch or observer that has begun: see model.State.StreamCaller
 	requests  []proto.Message
 	err       error // nil if allowed
-	violation func() *linearizability.Violation
+	violation func() *observed.Violation
 	// login is set if the decision cancels a running watch.
 	login *streamLogin
 }
@@ -47,13 +47,13 @@ func (l *streamLogin) accepted(authEnabled []bool) bool {
 
 // replay checks all decisions in one pass over the log.
 type replay struct {
-	committedLog *linearizability.CommittedLog
+	committedLog *observed.CommittedLog
 	pending      []*decision
 	authEnabled  []bool // by state
 	logins       map[*watches.Stream]*streamLogin
 }
 
-func newReplay(t *linearizability.CommittedLog) *replay {
+func newReplay(t *observed.CommittedLog) *replay {
 	return &replay{committedLog: t, logins: map[*watches.Stream]*streamLogin{}}
 }
 
@@ -73,7 +73,7 @@ func (r *replay) stateAfter(index uint64) int {
 	return sort.Search(len(log), func(i int) bool { return log[i].Index > index })
 }
 
-func (r *replay) run() *linearizability.Violation {
+func (r *replay) run() *observed.Violation {
 	slices.SortStableFunc(r.pending, func(a, b *decision) int { return cmp.Compare(a.from, b.from) })
 	var active []*decision
 	state, log, revision := model.New(), r.committedLog.Log(), uint64(0)

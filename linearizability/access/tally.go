@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Tally counts the calls made while authentication was enabled, by request name.
@@ -58,7 +58,7 @@ func (t *Tally) record(m proto.Message, err error) {
 func (r *Run) tally(rp *replay) (t Tally) {
 	for i := range r.History {
 		switch o := &r.History[i]; {
-		case o.Outcome == linearizability.Unknown:
+		case o.Outcome == observed.Unknown:
 		case o.Index > 0 && (rp.authEnabled[rp.stateAfter(o.Index)] || rp.authEnabled[rp.stateAfter(o.Index-1)]), o.Index == 0 && isAuthError(o.Err):
 			t.record(o.Request, o.Err)
 		}

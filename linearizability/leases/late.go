@@ -1,18 +1,18 @@
 package leases
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // checkExpiresInTime checks that a lease expires within a bound after its last possible renewal.
 // There is no bound if the run ends too early, if the last renewal may take effect at any time, or
 // if no leader lasted long enough.
-func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
+func (ch *checker) checkExpiresInTime(lt lifetime) *observed.Violation {
 	end := min(ch.endTime(lt), ch.bounds.Now)
 	lastRenewal := ch.committedLog.AppliedAt(lt.grantPos).Time
 	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Renewals {
-			if a.Outcome != linearizability.Rejected && a.SentAt <= end {
+			if a.Outcome != observed.Rejected && a.SentAt <= end {
 				lastRenewal = max(lastRenewal, a.Until)
 			}
 		}
@@ -26,7 +26,7 @@ func (ch *checker) checkExpiresInTime(lt lifetime) *linearizability.Violation {
 		ch.bounds.OnExpiry(deadline != Forever)
 	}
 	if end > deadline {
-		return ch.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", linearizability.FormatTime(lastRenewal), linearizability.FormatTime(deadline)).
+		return ch.violation(lt, "every lease ends", "it was not renewed after %s, so it had to expire by %s", observed.FormatTime(lastRenewal), observed.FormatTime(deadline)).
 			WithSubject(subject(lt.id, lastRenewal, deadline))
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Forever is the time of an event that never happens in a run.
@@ -25,7 +25,7 @@ type TimedCall struct {
 	Until int64
 	// Outcome is Answered on success, and Refused if the lease was not found. Requests that
 	// certainly reached no member are omitted, or have Request set to Forever.
-	Outcome linearizability.Outcome
+	Outcome observed.Outcome
 	// Index and Position are a revocation's log position from its response, or 0.
 	Index    uint64
 	Position uint32
@@ -97,7 +97,7 @@ type Tenure struct{ From, To int64 }
 
 // Check checks that no lease expires early, that every lease expires, and that responses about
 // leases are accurate. A lease's keys must be deleted with it, in the same revision.
-func Check(t *linearizability.CommittedLog, records []*Record, lists []List, b Bounds) *linearizability.Violation {
+func Check(t *observed.CommittedLog, records []*Record, lists []List, b Bounds) *observed.Violation {
 	ch := &checker{committedLog: t, bounds: b, recordsByID: make(map[int64][]*Record)}
 	if v := ch.scanLog(); v != nil {
 		return v
@@ -106,7 +106,7 @@ func Check(t *linearizability.CommittedLog, records []*Record, lists []List, b B
 		ch.recordsByID[r.ID] = append(ch.recordsByID[r.ID], r)
 	}
 	for _, r := range records {
-		for _, check := range []func(*Record) *linearizability.Violation{ch.checkGrant, ch.checkRenewals, ch.checkTimeToLive, ch.checkTTLDecreases} {
+		for _, check := range []func(*Record) *observed.Violation{ch.checkGrant, ch.checkRenewals, ch.checkTimeToLive, ch.checkTTLDecreases} {
 			if v := check(r); v != nil {
 				return v
 			}
@@ -134,14 +134,14 @@ type lifetime struct {
 
 // checker holds the log's leases, and the clients' records of them.
 type checker struct {
-	committedLog *linearizability.CommittedLog
+	committedLog *observed.CommittedLog
 	lifetimes    []lifetime // in grant order
 	recordsByID  map[int64][]*Record
 	bounds       Bounds
 }
 
 // scanLog collects the lifetimes, and checks that a revoked lease has no keys left.
-func (ch *checker) scanLog() *linearizability.Violation {
+func (ch *checker) scanLog() *observed.Violation {
 	leaseOf, keyCount := make(map[string]int64), make(map[int64]int) // of existing keys; by lease
 	for pos, a := range ch.committedLog.Log() {
 		for _, e := range ch.committedLog.EventsOf(pos) {
@@ -159,12 +159,12 @@ func (ch *checker) scanLog() *linearizability.Violation {
 		switch {
 		case ch.committedLog.Response(pos) == nil:
 		case grant != nil:
-			ch.lifetimes = append(ch.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: linearizability.NoPosition})
+			ch.lifetimes = append(ch.lifetimes, lifetime{id: grant.GetID(), ttl: grant.GetTTL(), grantPos: pos, endPos: observed.NoPosition})
 		case revoke != nil:
 			ch.recordEnd(pos, revoke.GetID())
 			if n := keyCount[revoke.GetID()]; n > 0 {
-				return linearizability.NewViolation("a lease takes its keys with it", nil, "lease %x ended in %s, but still holds %d keys",
-					revoke.GetID(), ch.committedLog.FormatPosition(pos), n).WithSubject(linearizability.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
+				return observed.NewViolation("a lease takes its keys with it", nil, "lease %x ended in %s, but still holds %d keys",
+					revoke.GetID(), ch.committedLog.FormatPosition(pos), n).WithSubject(observed.Subject{Leases: []int64{revoke.GetID()}, Entries: []uint64{a.Index}})
 			}
 		}
 	}
@@ -182,7 +182,7 @@ func (ch *checker) recordEnd(pos int, id int64) {
 
 // endTime returns when the first member applied the end of lt.
 func (ch *checker) endTime(lt lifetime) int64 {
-	if lt.endPos == linearizability.NoPosition {
+	if lt.endPos == observed.NoPosition {
 		return Forever
 	}
 	return ch.committedLog.AppliedAt(lt.endPos).Time
@@ -192,8 +192,8 @@ func (ch *checker) endTime(lt lifetime) int64 {
 func (ch *checker) mayBeRevoked(lt lifetime, end int64) bool {
 	for _, r := range ch.recordsByID[lt.id] {
 		for _, a := range r.Revokes {
-			revokedOther := a.Index > 0 && lt.endPos != linearizability.NoPosition && !ch.isAt(lt.endPos, a.Index, a.Position)
-			if a.Outcome != linearizability.Rejected && !revokedOther && a.SentAt <= end && end <= a.Until {
+			revokedOther := a.Index > 0 && lt.endPos != observed.NoPosition && !ch.isAt(lt.endPos, a.Index, a.Position)
+			if a.Outcome != observed.Rejected && !revokedOther && a.SentAt <= end && end <= a.Until {
 				return true
 			}
 		}
@@ -221,20 +221,20 @@ func (b *Bounds) maxTrueDuration(d int64) int64 {
 	return d/slowestRate*1_000_000 + (d%slowestRate*1_000_000+slowestRate-1)/slowestRate
 }
 
-func (ch *checker) violation(lt lifetime, invariant, format string, args ...any) *linearizability.Violation {
+func (ch *checker) violation(lt lifetime, invariant, format string, args ...any) *observed.Violation {
 	end := min(ch.endTime(lt), ch.bounds.Now)
-	return linearizability.NewViolation(invariant, nil, "%s: %s", ch.describe(lt), fmt.Sprintf(format, args...)).
+	return observed.NewViolation(invariant, nil, "%s: %s", ch.describe(lt), fmt.Sprintf(format, args...)).
 		WithSubject(subject(lt.id, ch.committedLog.AppliedAt(lt.grantPos).Time, end))
 }
 
 // subject returns the Subject for a lease between two times.
-func subject(id, from, until int64) linearizability.Subject {
-	return linearizability.Subject{Leases: []int64{id}, From: uint64(from), Until: uint64(until)}
+func subject(id, from, until int64) observed.Subject {
+	return observed.Subject{Leases: []int64{id}, From: uint64(from), Until: uint64(until)}
 }
 
 func (ch *checker) describe(lt lifetime) string {
 	end := "still exists"
-	if lt.endPos != linearizability.NoPosition {
+	if lt.endPos != observed.NoPosition {
 		end = "ended in " + ch.committedLog.FormatPosition(lt.endPos)
 	}
 	return fmt.Sprintf("lease %x with TTL %d s, granted in %s, %s", lt.id, lt.ttl, ch.committedLog.FormatPosition(lt.grantPos), end)

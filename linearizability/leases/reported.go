@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // List is one LeaseLeases response.
@@ -25,7 +25,7 @@ type claim struct {
 	// orLater also allows states after the revision.
 	orLater   bool
 	holds     func(*leaseState) bool
-	violation func() *linearizability.Violation
+	violation func() *observed.Violation
 }
 
 // leaseState is the leases of one state, and their keys.
@@ -37,7 +37,7 @@ type leaseState struct {
 // checkReportedState checks lease lists and attached keys. A list names exactly the leases that
 // existed at some time between call and response, once each. The reported keys of a lease are
 // exactly those attached to it then. The header's revision is of the same time.
-func (ch *checker) checkReportedState(records []*Record, lists []List) *linearizability.Violation {
+func (ch *checker) checkReportedState(records []*Record, lists []List) *observed.Violation {
 	var claims []*claim
 	for _, list := range lists {
 		ids := slices.Sorted(slices.Values(list.IDs))
@@ -45,20 +45,20 @@ func (ch *checker) checkReportedState(records []*Record, lists []List) *lineariz
 			holds: func(ls *leaseState) bool {
 				return len(ids) == len(ls.keys) && slices.Equal(ids, slices.Sorted(maps.Keys(ls.keys)))
 			},
-			violation: func() *linearizability.Violation {
-				return linearizability.NewViolation("all leases are listed", nil, "client %d received at %s, as of revision %d, the lease list %x; no state since %s matches it",
-					list.Client, linearizability.FormatTime(list.Return), list.Revision, ids, linearizability.FormatTime(list.Call)).
-					WithSubject(linearizability.Subject{Clients: []int{list.Client}, From: list.Call, Until: list.Return})
+			violation: func() *observed.Violation {
+				return observed.NewViolation("all leases are listed", nil, "client %d received at %s, as of revision %d, the lease list %x; no state since %s matches it",
+					list.Client, observed.FormatTime(list.Return), list.Revision, ids, observed.FormatTime(list.Call)).
+					WithSubject(observed.Subject{Clients: []int{list.Client}, From: list.Call, Until: list.Return})
 			}})
 	}
 	for _, r := range records {
 		for _, a := range slices.Concat(r.Renewals, r.TimeToLives) {
-			if a.Outcome == linearizability.Succeeded {
+			if a.Outcome == observed.Succeeded {
 				claims = append(claims, ch.aliveClaim(r.ID, a))
 			}
 		}
 		for _, a := range r.TimeToLives {
-			if !a.WithKeys || a.Outcome != linearizability.Succeeded {
+			if !a.WithKeys || a.Outcome != observed.Succeeded {
 				continue
 			}
 			claims = append(claims, &claim{from: ch.committedLog.AppliedByStamp(a.Call), to: ch.committedLog.AppliedByStamp(a.Return), revision: a.Revision,
@@ -66,9 +66,9 @@ func (ch *checker) checkReportedState(records []*Record, lists []List) *lineariz
 					attached, exists := ls.keys[r.ID]
 					return exists && slices.Equal(slices.Sorted(maps.Keys(attached)), slices.Sorted(slices.Values(a.Keys)))
 				},
-				violation: func() *linearizability.Violation {
-					return linearizability.NewViolation("a lease's keys are told", nil, "a response at %s, as of revision %d, reported that lease %x has the keys %q; no state since %s matches it",
-						linearizability.FormatTime(a.Return), a.Revision, r.ID, a.Keys, linearizability.FormatTime(a.Call)).WithSubject(subject(r.ID, a.SentAt, a.Until))
+				violation: func() *observed.Violation {
+					return observed.NewViolation("a lease's keys are told", nil, "a response at %s, as of revision %d, reported that lease %x has the keys %q; no state since %s matches it",
+						observed.FormatTime(a.Return), a.Revision, r.ID, a.Keys, observed.FormatTime(a.Call)).WithSubject(subject(r.ID, a.SentAt, a.Until))
 				}})
 		}
 	}
@@ -80,20 +80,20 @@ func (ch *checker) checkReportedState(records []*Record, lists []List) *lineariz
 // client.
 func (ch *checker) aliveClaim(id int64, a TTLCall) *claim {
 	from := 0
-	if pos := ch.committedLog.PositionOf(a.Revision); pos != linearizability.NoPosition {
+	if pos := ch.committedLog.PositionOf(a.Revision); pos != observed.NoPosition {
 		from = pos + 1
 	}
 	return &claim{from: from, to: ch.committedLog.AppliedByTime(a.Until), revision: a.Revision,
 		orLater: true,
 		holds:   func(ls *leaseState) bool { return ls.keys[id] != nil },
-		violation: func() *linearizability.Violation {
-			return linearizability.NewViolation("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
-				linearizability.FormatTime(a.Until), a.Revision, id).WithSubject(subject(id, a.SentAt, a.Until))
+		violation: func() *observed.Violation {
+			return observed.NewViolation("a lease that is said to live did so at the revision told", nil, "a response at %s, as of revision %d, reported lease %x alive; it had ended before that revision",
+				observed.FormatTime(a.Until), a.Revision, id).WithSubject(subject(id, a.SentAt, a.Until))
 		}}
 }
 
 // checkClaims finds a state for each claim, in one pass over the log.
-func (ch *checker) checkClaims(claims []*claim) *linearizability.Violation {
+func (ch *checker) checkClaims(claims []*claim) *observed.Violation {
 	if len(claims) == 0 {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (ch *checker) checkClaims(claims []*claim) *linearizability.Violation {
 }
 
 // apply applies the request at pos.
-func (ls *leaseState) apply(t *linearizability.CommittedLog, pos int) {
+func (ls *leaseState) apply(t *observed.CommittedLog, pos int) {
 	request := t.Log()[pos].Request
 	if t.Response(pos) == nil {
 		return

@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // fence is a successful transaction that was guarded by a key's existence.
@@ -17,7 +17,7 @@ type fence struct {
 }
 
 // findFences returns the log's fences that wrote something, in order.
-func findFences(t *linearizability.CommittedLog) (fences []fence) {
+func findFences(t *observed.CommittedLog) (fences []fence) {
 	createRevisions := make(map[string]int64) // of existing keys
 	for pos, a := range t.Log() {
 		changes := t.EventsOf(pos)

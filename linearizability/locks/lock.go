@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Record is one Lock call, and its client's use of the lock.
@@ -27,7 +27,7 @@ type Record struct {
 	SentAt, EndedAt int64
 	// Outcome is Refused if the response reported the key as lost. It is Unknown without a
 	// response, or after another error.
-	Outcome  linearizability.Outcome
+	Outcome  observed.Outcome
 	Key      []byte // from the response
 	Revision int64  // the key's create revision, for fencing; 0 if not learned
 
@@ -39,19 +39,19 @@ type Record struct {
 // include all calls, even those without a response. No other keys may be under a lock's name, and
 // clients may use its keys only in transaction compares.
 func Check(
-	t *linearizability.CommittedLog, locks []*Record, b leases.Bounds,
-) *linearizability.Violation {
+	t *observed.CommittedLog, locks []*Record, b leases.Bounds,
+) *observed.Violation {
 	byName, names := groupByName(locks)
 	fences := findFences(t)
 	for _, name := range names {
 		q := buildQueue(t, []byte(name))
-		for _, check := range []func() *linearizability.Violation{
-			func() *linearizability.Violation { return checkGrantOrder(t, q, byName[name]) },
-			func() *linearizability.Violation { return checkMutualExclusion(byName[name], b) },
-			func() *linearizability.Violation { return checkKeysRequested(t, q, locks) },
-			func() *linearizability.Violation { return checkFencing(t, fences, name) },
-			func() *linearizability.Violation { return checkKeysKept(t, q, byName[name]) },
-			func() *linearizability.Violation { return checkKeyLossReports(t, q, byName[name]) },
+		for _, check := range []func() *observed.Violation{
+			func() *observed.Violation { return checkGrantOrder(t, q, byName[name]) },
+			func() *observed.Violation { return checkMutualExclusion(byName[name], b) },
+			func() *observed.Violation { return checkKeysRequested(t, q, locks) },
+			func() *observed.Violation { return checkFencing(t, fences, name) },
+			func() *observed.Violation { return checkKeysKept(t, q, byName[name]) },
+			func() *observed.Violation { return checkKeyLossReports(t, q, byName[name]) },
 		} {
 			if v := check(); v != nil {
 				return v
@@ -74,14 +74,14 @@ func groupByName(locks []*Record) (byName map[string][]*Record, names []string) 
 }
 
 // checkMutualExclusion checks that the heldIntervals of different keys do not overlap.
-func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Violation {
+func checkMutualExclusion(locks []*Record, b leases.Bounds) *observed.Violation {
 	held := make([]leases.Tenure, len(locks))
 	for i, l := range locks {
 		held[i] = l.heldInterval(b)
 		for j, other := range locks[:i] {
 			from, to := max(held[i].From, held[j].From), min(held[i].To, held[j].To)
 			if from < to && !bytes.Equal(l.Key, other.Key) {
-				return linearizability.NewViolation("one holder of a lock", nil, "between %s and %s there are two holders:\n  %s\n  %s", linearizability.FormatTime(from), linearizability.FormatTime(to), other, l).
+				return observed.NewViolation("one holder of a lock", nil, "between %s and %s there are two holders:\n  %s\n  %s", observed.FormatTime(from), observed.FormatTime(to), other, l).
 					WithSubject(other.subject()).WithSubject(l.subject())
 			}
 		}
@@ -94,12 +94,12 @@ func checkMutualExclusion(locks []*Record, b leases.Bounds) *linearizability.Vio
 // learns of its loss, or when the lease may have expired. The TTL counts from the request of the
 // last renewal that was acknowledged in time.
 func (r *Record) heldInterval(b leases.Bounds) leases.Tenure {
-	if r.Outcome != linearizability.Succeeded || r.Lease == nil {
+	if r.Outcome != observed.Succeeded || r.Lease == nil {
 		return leases.Tenure{}
 	}
 	acks := []leases.TimedCall{r.Lease.Grant}
 	for _, a := range r.Lease.Renewals {
-		if a.Outcome == linearizability.Succeeded {
+		if a.Outcome == observed.Succeeded {
 			acks = append(acks, a.TimedCall)
 		}
 	}
@@ -115,7 +115,7 @@ func (r *Record) heldInterval(b leases.Bounds) leases.Tenure {
 		to = min(to, a.SentAt)
 	}
 	for _, a := range r.Lease.Renewals {
-		if a.Outcome == linearizability.Rejected {
+		if a.Outcome == observed.Rejected {
 			to = min(to, a.Until)
 		}
 	}
@@ -124,10 +124,10 @@ func (r *Record) heldInterval(b leases.Bounds) leases.Tenure {
 
 // checkGrantOrder checks that a granted key was the oldest in its queue at some time between call
 // and response, and that the fencing revision is its own.
-func checkGrantOrder(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
+func checkGrantOrder(t *observed.CommittedLog, q *queue, locks []*Record) *observed.Violation {
 	for _, l := range locks {
-		if l.Outcome == linearizability.Succeeded && !q.wasOwner(l.Key, l.Revision, t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return)) {
-			return linearizability.NewViolation("a lock is granted in turn", nil, "its key was never the oldest between call and response:\n  %s%s", l, q.describe(t, t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return))).
+		if l.Outcome == observed.Succeeded && !q.wasOwner(l.Key, l.Revision, t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return)) {
+			return observed.NewViolation("a lock is granted in turn", nil, "its key was never the oldest between call and response:\n  %s%s", l, q.describe(t, t.AppliedByStamp(l.Call), t.AppliedByStamp(l.Return))).
 				WithSubject(l.subject())
 		}
 	}
@@ -135,11 +135,11 @@ func checkGrantOrder(t *linearizability.CommittedLog, q *queue, locks []*Record)
 }
 
 // checkKeysRequested checks that some call accounts for each queue key.
-func checkKeysRequested(t *linearizability.CommittedLog, q *queue, locks []*Record) *linearizability.Violation {
+func checkKeysRequested(t *observed.CommittedLog, q *queue, locks []*Record) *observed.Violation {
 	for _, lt := range q.lifetimes {
 		pos := lt.from - 1
 		if !slices.ContainsFunc(locks, func(l *Record) bool { return l.Call < t.AppliedAt(pos).Stamp && l.mayHaveCreated(lt) }) {
-			return linearizability.NewViolation("a lock is granted in turn", nil, "no call accounts for the key %q in %s", lt.key, t.FormatPosition(pos)).
+			return observed.NewViolation("a lock is granted in turn", nil, "no call accounts for the key %q in %s", lt.key, t.FormatPosition(pos)).
 				WithSubject(lt.subject(t.Log()[pos].Index))
 		}
 	}
@@ -157,7 +157,7 @@ func (r *Record) mayHaveCreated(lt keyLifetime) bool {
 
 // checkFencing checks that once a holder's fenced transaction succeeds, none of an earlier holder
 // does. A fenced transaction compares the create revision of its lock key.
-func checkFencing(t *linearizability.CommittedLog, fences []fence, name string) *linearizability.Violation {
+func checkFencing(t *observed.CommittedLog, fences []fence, name string) *observed.Violation {
 	var last *fence
 	for i := range fences {
 		f := &fences[i]
@@ -165,9 +165,9 @@ func checkFencing(t *linearizability.CommittedLog, fences []fence, name string) 
 			continue
 		}
 		if last != nil && f.createRevision < last.createRevision {
-			return linearizability.NewViolation("fencing", nil, "the holder of revision %d (%q) writes in %s, after that of %d (%q) in %s",
+			return observed.NewViolation("fencing", nil, "the holder of revision %d (%q) writes in %s, after that of %d (%q) in %s",
 				f.createRevision, f.key, t.FormatPosition(f.pos), last.createRevision, last.key, t.FormatPosition(last.pos)).
-				WithSubject(linearizability.Subject{Keys: []linearizability.Range{{Key: f.key}, {Key: last.key}}, Entries: []uint64{t.Log()[f.pos].Index, t.Log()[last.pos].Index}})
+				WithSubject(observed.Subject{Keys: []observed.Range{{Key: f.key}, {Key: last.key}}, Entries: []uint64{t.Log()[f.pos].Index, t.Log()[last.pos].Index}})
 		}
 		last = f
 	}
@@ -175,22 +175,22 @@ func checkFencing(t *linearizability.CommittedLog, fences []fence, name string) 
 }
 
 func (r *Record) String() string {
-	text := fmt.Sprintf("client %d requested lock %s at %s", r.Client, r.Name, linearizability.FormatTime(r.Call))
-	if r.Outcome != linearizability.Succeeded {
+	text := fmt.Sprintf("client %d requested lock %s at %s", r.Client, r.Name, observed.FormatTime(r.Call))
+	if r.Outcome != observed.Succeeded {
 		return text + ", and has not acquired it"
 	}
-	text += fmt.Sprintf(", and acquired it at %s with the key %s", linearizability.FormatTime(r.Return), r.Key)
+	text += fmt.Sprintf(", and acquired it at %s with the key %s", observed.FormatTime(r.Return), r.Key)
 	if r.Revision != 0 {
 		text += fmt.Sprintf(" of revision %d", r.Revision)
 	}
 	if r.Until < leases.Forever {
-		text += ". It released it at " + linearizability.FormatTime(r.Until)
+		text += ". It released it at " + observed.FormatTime(r.Until)
 	}
 	return text
 }
 
-func (r *Record) subject() linearizability.Subject {
-	s := linearizability.Subject{Clients: []int{r.Client}, From: r.Call}
+func (r *Record) subject() observed.Subject {
+	s := observed.Subject{Clients: []int{r.Client}, From: r.Call}
 	if r.Until < leases.Forever {
 		s.Until = uint64(r.Until)
 	}
@@ -198,7 +198,7 @@ func (r *Record) subject() linearizability.Subject {
 		s.Leases = []int64{r.Lease.ID}
 	}
 	if len(r.Key) > 0 {
-		s.Keys = []linearizability.Range{{Key: r.Key}}
+		s.Keys = []observed.Range{{Key: r.Key}}
 	}
 	return s
 }

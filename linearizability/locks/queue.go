@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // span is the states [from, to). State n follows the log's first n requests.
@@ -31,8 +31,8 @@ type keyLifetime struct {
 }
 
 // subject returns the Subject for the entry that created or deleted the key.
-func (lt keyLifetime) subject(entry uint64) linearizability.Subject {
-	return linearizability.Subject{Keys: []linearizability.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Entries: []uint64{entry}}
+func (lt keyLifetime) subject(entry uint64) observed.Subject {
+	return observed.Subject{Keys: []observed.Range{{Key: lt.key}}, Leases: []int64{lt.lease}, Entries: []uint64{entry}}
 }
 
 // queue is the history of the keys of one lock or election.
@@ -42,7 +42,7 @@ type queue struct {
 }
 
 // buildQueue replays the keys under a name.
-func buildQueue(t *linearizability.CommittedLog, name []byte) *queue {
+func buildQueue(t *observed.CommittedLog, name []byte) *queue {
 	q := &queue{}
 	alive := make(map[string]*mvccpb.KeyValue)
 	lifetimeIndex := make(map[string]int) // into q.lifetimes, by key
@@ -63,7 +63,7 @@ func buildQueue(t *linearizability.CommittedLog, name []byte) *queue {
 			}
 			if current != nil && current.GetCreateRevision() != old.GetCreateRevision() {
 				lifetimeIndex[string(kv.GetKey())] = len(q.lifetimes)
-				q.lifetimes = append(q.lifetimes, keyLifetime{span{pos + 1, linearizability.NoPosition}, kv.GetKey(), kv.GetCreateRevision(), kv.GetLease()})
+				q.lifetimes = append(q.lifetimes, keyLifetime{span{pos + 1, observed.NoPosition}, kv.GetKey(), kv.GetCreateRevision(), kv.GetLease()})
 			}
 			alive[string(kv.GetKey())] = current
 			if current == nil {
@@ -79,14 +79,14 @@ func buildQueue(t *linearizability.CommittedLog, name []byte) *queue {
 
 // setOwner records the oldest key from a state on.
 func (q *queue) setOwner(from int, kv *mvccpb.KeyValue) {
-	if n := len(q.ownerships); n > 0 && q.ownerships[n-1].to == linearizability.NoPosition {
+	if n := len(q.ownerships); n > 0 && q.ownerships[n-1].to == observed.NoPosition {
 		if q.ownerships[n-1].kv == kv {
 			return
 		}
 		q.ownerships[n-1].to = from
 	}
 	if kv != nil {
-		q.ownerships = append(q.ownerships, ownership{span{from, linearizability.NoPosition}, kv})
+		q.ownerships = append(q.ownerships, ownership{span{from, observed.NoPosition}, kv})
 	}
 }
 
@@ -112,15 +112,15 @@ func (q *queue) wasOwner(key []byte, createRevision int64, from, to int) bool {
 }
 
 // describe lists the keys that were queued in some state in [from, to], oldest first.
-func (q *queue) describe(t *linearizability.CommittedLog, from, to int) string {
+func (q *queue) describe(t *observed.CommittedLog, from, to int) string {
 	text := "\nthe queue in that period, oldest first:"
 	for _, lt := range q.lifetimes {
 		if !lt.overlaps(from, to) {
 			continue
 		}
-		text += fmt.Sprintf("\n  %s, queued from %s", lt.key, linearizability.FormatTime(t.AppliedAt(lt.from-1).Time))
+		text += fmt.Sprintf("\n  %s, queued from %s", lt.key, observed.FormatTime(t.AppliedAt(lt.from-1).Time))
 		if lt.to <= to {
-			text += " until " + linearizability.FormatTime(t.AppliedAt(lt.to-1).Time)
+			text += " until " + observed.FormatTime(t.AppliedAt(lt.to-1).Time)
 		}
 	}
 	return text

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Second and Tenth are a second and a tenth of one, in nanoseconds.
@@ -20,7 +20,7 @@ const (
 )
 
 // NewLog returns a log with one entry per request, from index 4.
-func NewLog(requests ...proto.Message) (log []linearizability.Applied) {
+func NewLog(requests ...proto.Message) (log []observed.Applied) {
 	for i, m := range requests {
 		in := &pb.InternalRaftRequest{}
 		switch r := m.(type) {
@@ -41,14 +41,14 @@ func NewLog(requests ...proto.Message) (log []linearizability.Applied) {
 		default:
 			panic("logtest: unsupported request type")
 		}
-		log = append(log, linearizability.Applied{Index: uint64(4 + i), Request: in})
+		log = append(log, observed.Applied{Index: uint64(4 + i), Request: in})
 	}
 	return log
 }
 
 // ApplyTime returns an entry's apply time: index 4 has stamp 400 and time 4 s.
-func ApplyTime(index uint64) linearizability.Timestamp {
-	return linearizability.Timestamp{Stamp: 100 * index, Time: int64(index) * Second}
+func ApplyTime(index uint64) observed.Timestamp {
+	return observed.Timestamp{Stamp: 100 * index, Time: int64(index) * Second}
 }
 
 // Entry is a request and when it was first applied, in tenths of a second.
@@ -62,15 +62,15 @@ func At(tenths int64, request proto.Message) Entry { return Entry{Tenths: tenths
 
 // NewTimedLog returns a log whose indexes are the entries' Tenths, and a function for their apply
 // times. There are 100 stamps per second.
-func NewTimedLog(entries ...Entry) ([]linearizability.Applied, func(uint64) linearizability.Timestamp) {
-	var log []linearizability.Applied
+func NewTimedLog(entries ...Entry) ([]observed.Applied, func(uint64) observed.Timestamp) {
+	var log []observed.Applied
 	for _, e := range entries {
 		a := NewLog(e.Request)[0]
 		a.Index = uint64(e.Tenths)
 		log = append(log, a)
 	}
-	return log, func(index uint64) linearizability.Timestamp {
-		return linearizability.Timestamp{Stamp: index * 10, Time: int64(index) * Tenth}
+	return log, func(index uint64) observed.Timestamp {
+		return observed.Timestamp{Stamp: index * 10, Time: int64(index) * Tenth}
 	}
 }
 
@@ -112,7 +112,7 @@ func KV(key, value string, createRevision, modRevision, version int64) *mvccpb.K
 
 // WantViolation fails the test unless v's invariant contains want. An empty want expects no
 // violation.
-func WantViolation(t *testing.T, v *linearizability.Violation, want string) {
+func WantViolation(t *testing.T, v *observed.Violation, want string) {
 	t.Helper()
 	if (v != nil) != (want != "") || v != nil && !strings.Contains(v.Invariant, want) {
 		t.Errorf("got %v, want %q", v, want)

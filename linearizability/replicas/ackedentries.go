@@ -1,7 +1,7 @@
 package replicas
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // AckedEntries checks that acknowledged entries survive, even if a member is repaired or replaced,
@@ -42,21 +42,21 @@ func (k *AckedEntries) Elected(term uint64) {
 }
 
 // Committed checks an entry that a member applies.
-func (k *AckedEntries) Committed(index, term uint64) *linearizability.Violation {
+func (k *AckedEntries) Committed(index, term uint64) *observed.Violation {
 	if before := k.ackedAtElection[term]; index <= before.index {
-		return linearizability.NewViolation("what was acknowledged stays", nil,
+		return observed.NewViolation("what was acknowledged stays", nil,
 			"op %d was acknowledged at entry %d. A leader elected later, for term %d, wrote entry %d, so it lacked acknowledged entries",
-			before.op, before.index, term, index).WithSubject(linearizability.Subject{Ops: []int{before.op}, Entries: []uint64{index, before.index}})
+			before.op, before.index, term, index).WithSubject(observed.Subject{Ops: []int{before.op}, Entries: []uint64{index, before.index}})
 	}
 	return nil
 }
 
 // CheckReadIndex checks a read index that a leader sends to another member.
-func (k *AckedEntries) CheckReadIndex(leader, term, index uint64) *linearizability.Violation {
+func (k *AckedEntries) CheckReadIndex(leader, term, index uint64) *observed.Violation {
 	if before := k.ackedAtElection[term]; index < before.index {
-		return linearizability.NewViolation("what was acknowledged stays", nil,
+		return observed.NewViolation("what was acknowledged stays", nil,
 			"op %d was acknowledged at entry %d. Then member %x was elected for term %d, and confirms a read at entry %d",
-			before.op, before.index, leader, term, index).WithSubject(linearizability.Subject{Ops: []int{before.op}, Members: []uint64{leader}})
+			before.op, before.index, leader, term, index).WithSubject(observed.Subject{Ops: []int{before.op}, Members: []uint64{leader}})
 	}
 	return nil
 }

@@ -5,8 +5,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Backup is the state restored from a backup that a client took under load.
@@ -24,7 +24,7 @@ type Backup struct {
 
 // CheckBackups checks that each backup restores exactly the state after its Index. The backups must
 // be sorted by Index.
-func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizability.Violation {
+func CheckBackups(log []observed.Applied, backups []*Backup) *observed.Violation {
 	state := model.New()
 	for _, b := range backups {
 		for len(log) > 0 && log[0].Index <= b.Index {
@@ -39,8 +39,8 @@ func CheckBackups(log []linearizability.Applied, backups []*Backup) *linearizabi
 			panic("replicas: the newest revision has no hash: " + err.Error())
 		}
 		if !reflect.DeepEqual(*b, want) {
-			return linearizability.NewViolation("what a backup restores is one state of the log", nil, "the backup of client %d restores %+v, but the state after entry %d is %+v",
-				b.Client, *b, b.Index, want).WithSubject(linearizability.Subject{Clients: []int{b.Client}, Entries: []uint64{b.Index}})
+			return observed.NewViolation("what a backup restores is one state of the log", nil, "the backup of client %d restores %+v, but the state after entry %d is %+v",
+				b.Client, *b, b.Index, want).WithSubject(observed.Subject{Clients: []int{b.Client}, Entries: []uint64{b.Index}})
 		}
 	}
 	return nil

@@ -1,7 +1,7 @@
 package replicas
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Commits checks Raft's LogInv and LeaderCompletenessInv (tla/etcdraft.tla) whenever a commit index
@@ -15,7 +15,7 @@ type Commits struct {
 }
 
 // Advanced checks the newly committed entries (from, to] of a member whose current term is term.
-func (c *Commits) Advanced(member, term, from, to uint64, termOf func(uint64) uint64) *linearizability.Violation {
+func (c *Commits) Advanced(member, term, from, to uint64, termOf func(uint64) uint64) *observed.Violation {
 	if missing := int(to) + 1 - len(c.terms); missing > 0 {
 		c.terms = append(c.terms, make([]uint64, missing)...)
 		c.commitTerm = term
@@ -26,9 +26,9 @@ func (c *Commits) Advanced(member, term, from, to uint64, termOf func(uint64) ui
 		case entryTerm == 0 || entryTerm == c.terms[i]: // the earlier entries match too
 			return nil
 		case c.terms[i] != 0:
-			return linearizability.NewViolation("what is committed is the same everywhere", nil,
+			return observed.NewViolation("what is committed is the same everywhere", nil,
 				"member %x commits entry %d with term %d, but another member committed it with term %d",
-				member, i, entryTerm, c.terms[i]).WithSubject(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
+				member, i, entryTerm, c.terms[i]).WithSubject(observed.Subject{Members: []uint64{member}, Entries: []uint64{i}})
 		}
 		c.terms[i] = entryTerm
 	}
@@ -47,15 +47,15 @@ func (c *Commits) TermOf(index uint64) uint64 {
 }
 
 // Elected checks that a new leader has all committed entries.
-func (c *Commits) Elected(member, term, last uint64, termOf func(uint64) uint64) *linearizability.Violation {
+func (c *Commits) Elected(member, term, last uint64, termOf func(uint64) uint64) *observed.Violation {
 	if len(c.terms) == 0 || term <= c.commitTerm {
 		return nil // a stale leader
 	}
 	i := uint64(len(c.terms) - 1)
 	if entryTerm := termOf(i); last < i || entryTerm != 0 && c.terms[i] != 0 && entryTerm != c.terms[i] {
-		return linearizability.NewViolation("a leader has all that was committed", nil,
+		return observed.NewViolation("a leader has all that was committed", nil,
 			"member %x leads term %d without entry %d of term %d", member, term, i, c.terms[i]).
-			WithSubject(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{i}})
+			WithSubject(observed.Subject{Members: []uint64{member}, Entries: []uint64{i}})
 	}
 	return nil
 }

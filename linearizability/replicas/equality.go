@@ -5,7 +5,7 @@ package replicas
 import (
 	"fmt"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Equality checks that all members have equal state hashes at every applied index, across crashes,
@@ -24,7 +24,7 @@ func (e *Equality) At(index uint64) (hash uint64, known bool) {
 
 // Observe checks a member's state hash after it applies the entry at index, or installs a snapshot
 // up to it.
-func (e *Equality) Observe(member, index, hash uint64) *linearizability.Violation {
+func (e *Equality) Observe(member, index, hash uint64) *observed.Violation {
 	if e.seen == nil {
 		e.seen = make(map[uint64]hashReport)
 	}
@@ -38,8 +38,8 @@ func (e *Equality) Observe(member, index, hash uint64) *linearizability.Violatio
 		if member == first.member {
 			other = "it had at that entry before"
 		}
-		return linearizability.NewViolation("equal replicas", nil, "after entry %d member %x has a different state than %s", index, member, other).
-			WithSubject(linearizability.Subject{Entries: []uint64{index}, Members: []uint64{member, first.member}})
+		return observed.NewViolation("equal replicas", nil, "after entry %d member %x has a different state than %s", index, member, other).
+			WithSubject(observed.Subject{Entries: []uint64{index}, Members: []uint64{member, first.member}})
 	}
 	return nil
 }

@@ -3,7 +3,7 @@ package replicas
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Headers checks the headers of all responses:
@@ -54,10 +54,10 @@ type ResponseKind struct {
 }
 
 // Check checks the header of a process's response. floor is Floor's result at the time of the call.
-func (h *Headers) Check(member, incarnation uint64, got *pb.ResponseHeader, floor HeaderFloor, kind ResponseKind) *linearizability.Violation {
-	violation := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.NewViolation("headers are true", nil, "member %x responds with the header {%s}: "+format,
-			append([]any{member, linearizability.FormatMessage(got)}, args...)...).WithSubject(linearizability.Subject{Members: []uint64{member}})
+func (h *Headers) Check(member, incarnation uint64, got *pb.ResponseHeader, floor HeaderFloor, kind ResponseKind) *observed.Violation {
+	violation := func(format string, args ...any) *observed.Violation {
+		return observed.NewViolation("headers are true", nil, "member %x responds with the header {%s}: "+format,
+			append([]any{member, observed.FormatMessage(got)}, args...)...).WithSubject(observed.Subject{Members: []uint64{member}})
 	}
 	switch {
 	case got.GetClusterId() != floor.cluster && got.GetClusterId() != h.Cluster || got.GetMemberId() != member:

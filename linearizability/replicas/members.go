@@ -3,7 +3,7 @@ package replicas
 import (
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Members checks the membership invariants:
@@ -39,10 +39,10 @@ func (r *Membership) equal(o *Membership) bool {
 
 // Observe checks the membership in a member's state and in its Raft configuration after an entry.
 // newest reports whether the index is the highest observed so far.
-func (m *Members) Observe(member, index uint64, state, raft Membership) (newest bool, _ *linearizability.Violation) {
-	violation := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.NewViolation("who belongs to the cluster", nil, "after entry %d member %x has voters %x and learners %x: "+format,
-			append([]any{index, member, state.Voters, state.Learners}, args...)...).WithSubject(linearizability.Subject{Members: []uint64{member}, Entries: []uint64{index}})
+func (m *Members) Observe(member, index uint64, state, raft Membership) (newest bool, _ *observed.Violation) {
+	violation := func(format string, args ...any) *observed.Violation {
+		return observed.NewViolation("who belongs to the cluster", nil, "after entry %d member %x has voters %x and learners %x: "+format,
+			append([]any{index, member, state.Voters, state.Learners}, args...)...).WithSubject(observed.Subject{Members: []uint64{member}, Entries: []uint64{index}})
 	}
 	if m.memberships == nil {
 		m.memberships = make(map[uint64]Membership)

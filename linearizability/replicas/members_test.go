@@ -3,8 +3,8 @@ package replicas
 import (
 	"testing"
 
-	"github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/logtest"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 func TestMembers(t *testing.T) {
@@ -21,13 +21,13 @@ func TestMembers(t *testing.T) {
 	if r := m.At(6); !r.Has(2) || len(r.Voters) != 1 || m.RemovedBy(1) != 9 || m.RemovedBy(2) != 0 {
 		t.Fatalf("%+v", m)
 	}
-	for _, breaks := range []func(m *Members) *linearizability.Violation{
-		func(m *Members) *linearizability.Violation {
+	for _, breaks := range []func(m *Members) *observed.Violation{
+		func(m *Members) *observed.Violation {
 			_, v := m.Observe(2, 10, roster(2, 3), roster(2))
 			return v
 		}, // raft has another configuration
-		func(m *Members) *linearizability.Violation { _, v := m.Observe(2, 7, roster(2), roster(2)); return v }, // a member has others
-		func(m *Members) *linearizability.Violation {
+		func(m *Members) *observed.Violation { _, v := m.Observe(2, 7, roster(2), roster(2)); return v }, // a member has others
+		func(m *Members) *observed.Violation {
 			_, v := m.Observe(2, 10, roster(1, 2), roster(1, 2))
 			return v
 		}, // somebody comes back

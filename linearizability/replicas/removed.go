@@ -1,7 +1,7 @@
 package replicas
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // RemovedProposers checks that a removed member's proposals do not change the state if they follow
@@ -22,9 +22,9 @@ func (r *RemovedProposers) Proposed(index, proposer, removedBy uint64) {
 }
 
 // Applied checks an applied entry, given the member's state hashes before and after it.
-func (r *RemovedProposers) Applied(member, index, before, after uint64) *linearizability.Violation {
+func (r *RemovedProposers) Applied(member, index, before, after uint64) *observed.Violation {
 	if proposer, late := r.lateProposers[index]; late && before != after {
-		return linearizability.NewViolation("a removed member changes nothing any more", nil, "entry %d was proposed by %x, which was already removed, but it changed the state of member %x",
+		return observed.NewViolation("a removed member changes nothing any more", nil, "entry %d was proposed by %x, which was already removed, but it changed the state of member %x",
 			index, proposer, member).WithSubject(subjectOf(member, proposer, index))
 	}
 	return nil

@@ -1,7 +1,7 @@
 package replicas
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // SentState is the Raft state that a member has revealed to peers, so it must survive any crash:
@@ -62,21 +62,21 @@ func (p *SentState) Acknowledged(term, index uint64, termOf func(uint64) uint64)
 }
 
 // Check checks a copy of a running member's disk against p.
-func (p *SentState) Check(member uint64, s StoredState) *linearizability.Violation {
+func (p *SentState) Check(member uint64, s StoredState) *observed.Violation {
 	return p.check(member, s, "what a member has promised is on its disk",
 		"if member %x lost power now, it would start ")
 }
 
 // CheckRestart checks the state read at a real restart against the previous process's p.
-func (p *SentState) CheckRestart(member uint64, s StoredState) *linearizability.Violation {
+func (p *SentState) CheckRestart(member uint64, s StoredState) *observed.Violation {
 	return p.check(member, s, "a restart keeps all votes and acknowledgements",
 		"member %x restarts ")
 }
 
-func (p *SentState) check(member uint64, s StoredState, invariant, prefix string) *linearizability.Violation {
-	violation := func(format string, args ...any) *linearizability.Violation {
-		return linearizability.NewViolation(invariant, nil, prefix+format, append([]any{member}, args...)...).
-			WithSubject(linearizability.Subject{Members: []uint64{member}})
+func (p *SentState) check(member uint64, s StoredState, invariant, prefix string) *observed.Violation {
+	violation := func(format string, args ...any) *observed.Violation {
+		return observed.NewViolation(invariant, nil, prefix+format, append([]any{member}, args...)...).
+			WithSubject(observed.Subject{Members: []uint64{member}})
 	}
 	index := min(p.ackedIndex, s.Last)
 	var storedTerm, ackedTerm uint64

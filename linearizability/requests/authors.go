@@ -1,8 +1,8 @@
 package requests
 
 import (
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Author is the reported author of one version of a key.
@@ -22,24 +22,24 @@ const (
 
 // CheckAuthors checks reported authors against the log. A version's time must be after its call,
 // and before it became visible. recordsAuthors reports whether an entry can record authors.
-func CheckAuthors(t *linearizability.CommittedLog, h linearizability.History, reported []Author, recordsAuthors func(index uint64) bool) *linearizability.Violation {
+func CheckAuthors(t *observed.CommittedLog, h observed.History, reported []Author, recordsAuthors func(index uint64) bool) *observed.Violation {
 	type position struct {
 		index    uint64
 		position uint32
 	}
 	ops := make(map[position]int)
 	for i := range h {
-		if o := &h[i]; o.Index > 0 && o.Outcome == linearizability.Succeeded && changedKeys(o.Response) {
+		if o := &h[i]; o.Index > 0 && o.Outcome == observed.Succeeded && changedKeys(o.Response) {
 			ops[position{o.Index, o.Position}] = i
 		}
 	}
 	for _, a := range reported {
-		violation := func(format string, args ...any) *linearizability.Violation {
-			return linearizability.NewViolation(invariantAuthors, nil, "revision %d of key %q: "+format, append([]any{a.Revision, a.Key}, args...)...).
-				WithSubject(linearizability.Subject{Revisions: []int64{a.Revision}})
+		violation := func(format string, args ...any) *observed.Violation {
+			return observed.NewViolation(invariantAuthors, nil, "revision %d of key %q: "+format, append([]any{a.Revision, a.Key}, args...)...).
+				WithSubject(observed.Subject{Revisions: []int64{a.Revision}})
 		}
 		pos := t.PositionOf(a.Revision)
-		if pos == linearizability.NoPosition {
+		if pos == observed.NoPosition {
 			return violation("no request in the log created it")
 		}
 		entry := t.Log()[pos]

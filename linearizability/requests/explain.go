@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // This file explains a wrong response: which fields differ, and which log entries determine their
@@ -16,26 +16,26 @@ import (
 
 // outcomeViolation returns the violation for an operation that wrongly failed or succeeded, or
 // failed with the wrong error.
-func (w *witness) outcomeViolation(i int, response proto.Message, err error) *linearizability.Violation {
+func (w *witness) outcomeViolation(i int, response proto.Message, err error) *observed.Violation {
 	o := &w.history[i]
 	expected := "succeed: "
 	if err != nil {
 		expected = fmt.Sprintf("fail: %q", rpctypes.ErrorDesc(err))
 	} else {
-		expected += linearizability.FormatMessage(response)
+		expected += observed.FormatMessage(response)
 	}
 	invariant := "linearizability"
 	if isAuthError(err) || isAuthError(o.Err) {
 		invariant = invariantAccess
 	}
-	return linearizability.NewViolation(invariant, []int{i}, "according to the log, op %d should %s\n%s", i, expected, describe(i, o)).
-		WithSubject(linearizability.Subject{Entries: []uint64{o.Index}})
+	return observed.NewViolation(invariant, []int{i}, "according to the log, op %d should %s\n%s", i, expected, describe(i, o)).
+		WithSubject(observed.Subject{Entries: []uint64{o.Index}})
 }
 
 // responseViolation returns the violation for a response that contradicts the log.
-func (w *witness) responseViolation(i int, want proto.Message) *linearizability.Violation {
+func (w *witness) responseViolation(i int, want proto.Message) *observed.Violation {
 	o := &w.history[i]
-	v := linearizability.NewViolation("linearizability", []int{i}, "op %d got a wrong response: it contradicts the log at its own position, entry %d\n%s",
+	v := observed.NewViolation("linearizability", []int{i}, "op %d got a wrong response: it contradicts the log at its own position, entry %d\n%s",
 		i, o.Index, describe(i, o))
 	w.addDifferences(v, i, want)
 	return v
@@ -43,9 +43,9 @@ func (w *witness) responseViolation(i int, want proto.Message) *linearizability.
 
 // explainStaleRead adds to v the response that a stale read should have had, right after the
 // operation that it had to follow.
-func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizability.Violation {
+func (w *witness) explainStaleRead(v *observed.Violation) *observed.Violation {
 	first, stale := v.Ops[0], v.Ops[1]
-	if o := &w.history[stale]; o.Outcome != linearizability.Succeeded || mayWrite(o.Request) {
+	if o := &w.history[stale]; o.Outcome != observed.Succeeded || mayWrite(o.Request) {
 		return v
 	}
 	w.state = w.stateAfter(w.history[first].Index)
@@ -62,16 +62,16 @@ func (w *witness) explainStaleRead(v *linearizability.Violation) *linearizabilit
 }
 
 // addDifferences adds a response's wrong fields to v, with the writers of the expected values.
-func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto.Message) {
-	v.Differences = linearizability.Differences(withoutMemberFields(w.history[i].Response), withoutMemberFields(want))
+func (w *witness) addDifferences(v *observed.Violation, i int, want proto.Message) {
+	v.Differences = observed.Differences(withoutMemberFields(w.history[i].Response), withoutMemberFields(want))
 	for n := range v.Differences {
 		d := &v.Differences[n]
-		subject := linearizability.Subject{}
+		subject := observed.Subject{}
 		if d.Revision > 0 {
 			subject.Revisions = []int64{d.Revision}
 			entry, writer := w.findWriter(d.Revision)
 			if entry != nil {
-				d.Reason = fmt.Sprintf("entry %d.%d: %s", entry.Index, entry.Position, linearizability.FormatMessage(entry.Request))
+				d.Reason = fmt.Sprintf("entry %d.%d: %s", entry.Index, entry.Position, observed.FormatMessage(entry.Request))
 			}
 			if writer >= 0 {
 				d.Reason = fmt.Sprintf("op %d, %s", writer, d.Reason)
@@ -81,7 +81,7 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 			}
 		}
 		if d.Key != nil {
-			subject.Keys = []linearizability.Range{{Key: d.Key}}
+			subject.Keys = []observed.Range{{Key: d.Key}}
 		}
 		v.WithSubject(subject)
 	}
@@ -91,7 +91,7 @@ func (w *witness) addDifferences(v *linearizability.Violation, i int, want proto
 const maxOpsShown = 6
 
 // findWriter returns the logged request that created a revision, and its operation or -1.
-func (w *witness) findWriter(revision int64) (*linearizability.Applied, int) {
+func (w *witness) findWriter(revision int64) (*observed.Applied, int) {
 	state := model.New()
 	for pos := range w.log {
 		a := &w.log[pos]

@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Wait is a client's wait for the response to any call. SentAt is when it sent the request. Times
@@ -21,8 +21,8 @@ type Wait struct {
 // bound, and none fails with a timeout or for lack of a leader. At other times, timeouts are
 // allowed. Do not pass calls that wait for other clients, such as Lock.
 func CheckLatency(
-	waits []Wait, faultFree linearizability.FaultFreePeriod,
-) *linearizability.Violation {
+	waits []Wait, faultFree observed.FaultFreePeriod,
+) *observed.Violation {
 	for _, w := range waits {
 		deadline, ok := faultFree.Deadline(w.SentAt)
 		if !ok || w.SentAt < faultFree.From {
@@ -30,11 +30,11 @@ func CheckLatency(
 		}
 		switch {
 		case w.EndedAt > deadline:
-			return linearizability.NewViolation("without faults, a response comes soon", nil, "%s was called at %s, and had no response by %s",
-				w.Description, linearizability.FormatTime(w.SentAt), linearizability.FormatTime(deadline)).WithSubject(linearizability.Subject{From: uint64(w.SentAt), Until: uint64(deadline)})
+			return observed.NewViolation("without faults, a response comes soon", nil, "%s was called at %s, and had no response by %s",
+				w.Description, observed.FormatTime(w.SentAt), observed.FormatTime(deadline)).WithSubject(observed.Subject{From: uint64(w.SentAt), Until: uint64(deadline)})
 		case w.Responded && isAvailabilityError(w.Err):
-			return linearizability.NewViolation("without faults, a response comes soon", nil, "%s was called at %s, and failed at %s: %v",
-				w.Description, linearizability.FormatTime(w.SentAt), linearizability.FormatTime(w.EndedAt), w.Err).WithSubject(linearizability.Subject{From: uint64(w.SentAt), Until: uint64(w.EndedAt)})
+			return observed.NewViolation("without faults, a response comes soon", nil, "%s was called at %s, and failed at %s: %v",
+				w.Description, observed.FormatTime(w.SentAt), observed.FormatTime(w.EndedAt), w.Err).WithSubject(observed.Subject{From: uint64(w.SentAt), Until: uint64(w.EndedAt)})
 		}
 	}
 	return nil

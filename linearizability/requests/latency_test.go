@@ -6,14 +6,14 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/logtest"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 )
 
 func TestCallsAreAnsweredSoonInFaultFreeTimes(t *testing.T) {
 	const late = "a response comes soon"
-	faultFree := linearizability.FaultFreePeriod{From: 100, To: 200, MaxLatency: 10}
+	faultFree := observed.FaultFreePeriod{From: 100, To: 200, MaxLatency: 10}
 	for _, c := range []struct {
 		name string
 		wait requests.Wait

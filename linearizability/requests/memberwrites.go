@@ -3,8 +3,8 @@ package requests
 import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // MemberClient is the client id of operations that WithMemberWrites adds.
@@ -20,27 +20,27 @@ const MemberClient = -1
 //
 // The result is only for CheckPorcupine: CheckWitness would check the log against itself.
 func WithMemberWrites(
-	t *linearizability.CommittedLog, h linearizability.History,
-) linearizability.History {
+	t *observed.CommittedLog, h observed.History,
+) observed.History {
 	writes := clientWrites{claimed: make(map[logPosition]int), unknown: make(map[string]bool)}
 	for i := range h {
 		switch o := &h[i]; {
 		case !mayWrite(o.Request):
-		case o.Outcome == linearizability.Unknown:
+		case o.Outcome == observed.Unknown:
 			writes.unknown[requestKey(wrapRequest(o.Request))] = true
 		case o.Index > 0:
 			writes.claimed[logPosition{o.Index, o.Position}] = i
 		}
 	}
-	all := append(linearizability.History(nil), h...)
+	all := append(observed.History(nil), h...)
 	lastCall := uint64(0)
 	for pos, a := range t.Log() {
 		if i, claimed := writes.claimed[logPosition{a.Index, a.Position}]; claimed {
 			lastCall = max(lastCall, h[i].Call)
 		} else if t.Response(pos) != nil && writes.isMemberWrite(a.Request) {
 			applied := t.AppliedAt(pos).Stamp
-			all = append(all, linearizability.Operation{Client: MemberClient, Call: min(lastCall, applied), Return: applied,
-				Request: unwrapRequest(a.Request), Outcome: linearizability.Succeeded, Response: t.Response(pos), Index: a.Index, Position: a.Position})
+			all = append(all, observed.Operation{Client: MemberClient, Call: min(lastCall, applied), Return: applied,
+				Request: unwrapRequest(a.Request), Outcome: observed.Succeeded, Response: t.Response(pos), Index: a.Index, Position: a.Position})
 		}
 	}
 	return all

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // ordering is the invariant that a rank follows real time: an operation that is called after
@@ -12,14 +12,14 @@ import (
 type ordering struct {
 	invariant string
 	ops       []int // the operations that have a rank
-	rank      func(*linearizability.Operation) uint64
+	rank      func(*observed.Operation) uint64
 	// optional: its rank may be too low, but still bounds others
-	exempt func(*linearizability.Operation) bool
-	strict func(*linearizability.Operation) bool // optional: its rank must be strictly greater
+	exempt func(*observed.Operation) bool
+	strict func(*observed.Operation) bool // optional: its rank must be strictly greater
 }
 
 // check finds an operation out of order, in linear time after sorting.
-func (o ordering) check(h linearizability.History) *linearizability.Violation {
+func (o ordering) check(h observed.History) *observed.Violation {
 	byCall, byReturn := slices.Clone(o.ops), slices.Clone(o.ops)
 	slices.SortStableFunc(byCall, func(a, b int) int { return cmp.Compare(h[a].Call, h[b].Call) })
 	slices.SortStableFunc(byReturn, func(a, b int) int { return cmp.Compare(h[a].Return, h[b].Return) })
@@ -35,7 +35,7 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 		}
 		minRank, got := o.rank(&h[highest]), o.rank(&h[i])
 		if got < minRank || got == minRank && o.strict != nil && o.strict(&h[i]) {
-			return linearizability.NewViolation(o.invariant, []int{highest, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
+			return observed.NewViolation(o.invariant, []int{highest, i}, "op %d was called after op %d had returned, but is ordered before it:\n%s\n%s",
 				i, highest, describe(highest, &h[highest]), describe(i, &h[i]))
 		}
 	}
@@ -43,7 +43,7 @@ func (o ordering) check(h linearizability.History) *linearizability.Violation {
 }
 
 // groupByProcess groups operations by the responding process, in order of first appearance.
-func groupByProcess(h linearizability.History, ops []int) [][]int {
+func groupByProcess(h observed.History, ops []int) [][]int {
 	type process struct{ member, incarnation uint64 }
 	groupIndex := make(map[process]int)
 	var groups [][]int

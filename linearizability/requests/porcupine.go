@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/search"
 )
 
@@ -30,24 +30,24 @@ type Report struct {
 // CheckPorcupine checks the key-value requests with package search. It uses only the responses and
 // their times, not log positions. h must have every write: WithMemberWrites adds those that no
 // client requested.
-func CheckPorcupine(h linearizability.History) (Report, *linearizability.Violation) {
+func CheckPorcupine(h observed.History) (Report, *observed.Violation) {
 	return checkPorcupine(h, fullSearch)
 }
 
 func checkPorcupine(
-	h linearizability.History, options search.Options,
-) (report Report, _ *linearizability.Violation) {
+	h observed.History, options search.Options,
+) (report Report, _ *observed.Violation) {
 	operations := make([]search.Operation, len(h))
 	names := map[int]string{MemberClient: "a member"}
 	for i, o := range h {
-		if o.Outcome == linearizability.Rejected || search.NoResponse(o.Request) == nil {
+		if o.Outcome == observed.Rejected || search.NoResponse(o.Request) == nil {
 			continue
 		}
 		if names[o.Client] == "" {
 			names[o.Client] = fmt.Sprint("client ", o.Client)
 		}
 		operations[i] = search.Operation{Client: names[o.Client], Call: int64(o.Call), Request: o.Request}
-		if o.Outcome == linearizability.Succeeded {
+		if o.Outcome == observed.Succeeded {
 			operations[i].Return = int64(o.Return)
 			operations[i].Response = o.Response
 			if o.Client != MemberClient {
@@ -55,7 +55,7 @@ func checkPorcupine(
 			}
 		}
 	}
-	options.Format = linearizability.FormatMessage
+	options.Format = observed.FormatMessage
 	result := search.Check(context.Background(), search.History{Operations: operations}, options)
 	report.Undecided = result.Undecided != ""
 	v := result.Violation
@@ -63,23 +63,23 @@ func checkPorcupine(
 		return report, nil
 	}
 	report.Visualize = v.Draw
-	return report, linearizability.NewViolation("linearizability (porcupine)", v.Operations,
+	return report, observed.NewViolation("linearizability (porcupine)", v.Operations,
 		"%s", v.Text)
 }
 
 // CheckPorcupineWithLog is CheckPorcupine with the members' own writes. Only if that is undecided
 // does it also take the writes of unknown outcome from the log.
 func CheckPorcupineWithLog(
-	t *linearizability.CommittedLog, h linearizability.History,
-) (Report, *linearizability.Violation) {
+	t *observed.CommittedLog, h observed.History,
+) (Report, *observed.Violation) {
 	report, v := checkPorcupine(WithMemberWrites(t, h), quickSearch)
 	if !report.Undecided {
 		return report, v
 	}
 	h = slices.Clone(h)
 	for i := range h {
-		if h[i].Outcome == linearizability.Unknown {
-			h[i] = linearizability.Operation{Outcome: linearizability.Rejected}
+		if h[i].Outcome == observed.Unknown {
+			h[i] = observed.Operation{Outcome: observed.Rejected}
 		}
 	}
 	return CheckPorcupine(WithMemberWrites(t, h))

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -101,16 +101,16 @@ func headerOf(m proto.Message) *pb.ResponseHeader {
 }
 
 // describe formats an operation as one line.
-func describe(i int, o *linearizability.Operation) string {
+func describe(i int, o *observed.Operation) string {
 	result := o.Outcome.String()
 	switch {
-	case o.Outcome == linearizability.Succeeded:
-		result = linearizability.FormatMessage(o.Response)
+	case o.Outcome == observed.Succeeded:
+		result = observed.FormatMessage(o.Response)
 	case o.Err != nil:
 		result += ": " + rpctypes.ErrorDesc(o.Err)
 	}
-	if o.Return != linearizability.Never {
-		result += ", at " + linearizability.FormatTime(o.Return)
+	if o.Return != observed.Never {
+		result += ", at " + observed.FormatTime(o.Return)
 	}
 	position := ""
 	switch {
@@ -120,7 +120,7 @@ func describe(i int, o *linearizability.Operation) string {
 		position = fmt.Sprintf(" (from the state after entry %d)", o.Index)
 	}
 	return fmt.Sprintf("  op %d: client %d calls member %x at %s: %s → %s%s",
-		i, o.Client, o.Member, linearizability.FormatTime(o.Call), linearizability.FormatMessage(o.Request), result, position)
+		i, o.Client, o.Member, observed.FormatTime(o.Call), observed.FormatMessage(o.Request), result, position)
 }
 
 // unwrapRequest returns the client request inside a logged one, or nil.
@@ -140,7 +140,7 @@ func isClientOnly(r *pb.InternalRaftRequest) bool {
 // leaseIDs are the lease ids that clients chose.
 type leaseIDs map[int64]bool
 
-func clientLeaseIDs(h linearizability.History) leaseIDs {
+func clientLeaseIDs(h observed.History) leaseIDs {
 	clientIDs := make(leaseIDs)
 	for i := range h {
 		if r, ok := h[i].Request.(*pb.LeaseGrantRequest); ok && r.GetID() != 0 {

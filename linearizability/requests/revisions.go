@@ -4,7 +4,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 const invariantRevisions = "revisions only grow"
@@ -17,12 +17,12 @@ const invariantRevisions = "revisions only grow"
 //
 // It reads only headers, and needs no log. It misses a wrong revision that is in order, which
 // CheckWitness detects.
-func CheckRevisions(h linearizability.History) *linearizability.Violation {
+func CheckRevisions(h observed.History) *observed.Violation {
 	var withRevision []int
 	writes := make(map[int64]int)
 	for i := range h {
 		revision := headerOf(h[i].Response).GetRevision()
-		if h[i].Outcome != linearizability.Succeeded || revision == 0 {
+		if h[i].Outcome != observed.Succeeded || revision == 0 {
 			continue
 		}
 		withRevision = append(withRevision, i)
@@ -30,15 +30,15 @@ func CheckRevisions(h linearizability.History) *linearizability.Violation {
 			continue
 		}
 		if j, taken := writes[revision]; taken {
-			return linearizability.NewViolation(invariantRevisions, []int{j, i}, "ops %d and %d both wrote revision %d", j, i, revision).
-				WithSubject(linearizability.Subject{Revisions: []int64{revision}})
+			return observed.NewViolation(invariantRevisions, []int{j, i}, "ops %d and %d both wrote revision %d", j, i, revision).
+				WithSubject(observed.Subject{Revisions: []int64{revision}})
 		}
 		writes[revision] = i
 	}
-	rank := func(o *linearizability.Operation) uint64 { return uint64(headerOf(o.Response).GetRevision()) }
+	rank := func(o *observed.Operation) uint64 { return uint64(headerOf(o.Response).GetRevision()) }
 	all := ordering{invariant: invariantRevisions, ops: withRevision, rank: rank,
-		exempt: func(o *linearizability.Operation) bool { return mayBeStale(o.Request) },
-		strict: func(o *linearizability.Operation) bool { return changedKeys(o.Response) }}
+		exempt: func(o *observed.Operation) bool { return mayBeStale(o.Request) },
+		strict: func(o *observed.Operation) bool { return changedKeys(o.Response) }}
 	if v := all.check(h); v != nil {
 		return v
 	}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // checkAllRequested checks that every client request in the log was made. An entry that no
 // operation claims must match a request of unknown outcome. Each of those accounts for at most one
 // entry, which must follow all operations that returned before its call.
-func (w *witness) checkAllRequested() *linearizability.Violation {
+func (w *witness) checkAllRequested() *observed.Violation {
 	unclaimed := make(map[string][]int) // indexes into w.log, by requestKey
 	var reqKeys []string                // keys of unclaimed, in log order
 	clientIDs := clientLeaseIDs(w.history)
@@ -30,7 +30,7 @@ func (w *witness) checkAllRequested() *linearizability.Violation {
 	}
 	unknown, floors := make(map[string][]int), w.floors()
 	for i := range w.history {
-		if o := &w.history[i]; o.Outcome == linearizability.Unknown && mayWrite(o.Request) {
+		if o := &w.history[i]; o.Outcome == observed.Unknown && mayWrite(o.Request) {
 			reqKey := requestKey(wrapRequest(o.Request))
 			unknown[reqKey] = append(unknown[reqKey], i)
 		}
@@ -46,17 +46,17 @@ func (w *witness) checkAllRequested() *linearizability.Violation {
 
 // unrequestedViolation returns the violation for an entry that no client requested. It includes
 // operations with an equal request, which may have been applied twice.
-func (w *witness) unrequestedViolation(a *linearizability.Applied, reqKey string, unknown []int) *linearizability.Violation {
-	subject := linearizability.Subject{Entries: []uint64{a.Index}}
+func (w *witness) unrequestedViolation(a *observed.Applied, reqKey string, unknown []int) *observed.Violation {
+	subject := observed.Subject{Entries: []uint64{a.Index}}
 	duplicate := ""
 	for i := range w.history {
-		if o := &w.history[i]; o.Outcome == linearizability.Succeeded && o.Index > 0 && mayWrite(o.Request) && requestKey(wrapRequest(o.Request)) == reqKey {
+		if o := &w.history[i]; o.Outcome == observed.Succeeded && o.Index > 0 && mayWrite(o.Request) && requestKey(wrapRequest(o.Request)) == reqKey {
 			subject.Ops, subject.Entries = append(subject.Ops, i), append(subject.Entries, o.Index)
 			duplicate = fmt.Sprintf("; op %d made an equal request, which was acknowledged as entry %d.%d", i, o.Index, o.Position)
 		}
 	}
-	return linearizability.NewViolation("nothing happens unasked, or twice", unknown, "no request accounts for entry %d.%d of the log: %s%s",
-		a.Index, a.Position, linearizability.FormatMessage(a.Request), duplicate).WithSubject(subject)
+	return observed.NewViolation("nothing happens unasked, or twice", unknown, "no request accounts for entry %d.%d of the log: %s%s",
+		a.Index, a.Position, observed.FormatMessage(a.Request), duplicate).WithSubject(subject)
 }
 
 // firstUnmatched matches unclaimed positions with equal requests of unknown outcome, and returns
@@ -67,7 +67,7 @@ func (w *witness) firstUnmatched(unclaimed, unknown []int, floors map[int]uint64
 	slices.SortStableFunc(byFloor, func(a, b int) int { return cmp.Compare(floors[a], floors[b]) })
 	eligible := 0
 	for matched, pos := range unclaimed {
-		logged := linearizability.Operation{Request: unwrapRequest(w.log[pos].Request), Index: w.log[pos].Index, Position: w.log[pos].Position}
+		logged := observed.Operation{Request: unwrapRequest(w.log[pos].Request), Index: w.log[pos].Index, Position: w.log[pos].Position}
 		for eligible < len(byFloor) && floors[byFloor[eligible]] < rankOf(&logged) {
 			eligible++
 		}
@@ -84,7 +84,7 @@ func (w *witness) floors() map[int]uint64 {
 	var unknown, positioned []int
 	for i := range w.history {
 		switch o := &w.history[i]; {
-		case o.Outcome == linearizability.Unknown:
+		case o.Outcome == observed.Unknown:
 			unknown = append(unknown, i)
 		case o.Index > 0:
 			positioned = append(positioned, i)

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // invariantAccess is violated by a call that was wrongly allowed or denied.
@@ -106,6 +106,6 @@ func isAuthError(err error) bool {
 
 // isEquivalentAuthError reports whether o's error may replace the model's. A member that has not
 // learned that authentication is enabled again treats a stale token as missing.
-func isEquivalentAuthError(o *linearizability.Operation, want error) bool {
+func isEquivalentAuthError(o *observed.Operation, want error) bool {
 	return o.Caller.User != "" && containsError([]error{rpctypes.ErrGRPCInvalidAuthToken}, want) && containsError([]error{rpctypes.ErrGRPCUserEmpty}, o.Err)
 }

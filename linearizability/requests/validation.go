@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -25,22 +25,22 @@ const invariantValidation = "a request is refused for what is wrong with it"
 
 // CheckValidation checks stateless validation: exactly the invalid requests fail it, with a
 // matching error, and none reaches the log.
-func CheckValidation(log []linearizability.Applied, h linearizability.History, l Limits) *linearizability.Violation {
+func CheckValidation(log []observed.Applied, h observed.History, l Limits) *observed.Violation {
 	for i := range h {
 		o := &h[i]
 		errs := l.validate(o.Request)
 		switch {
-		case o.Outcome == linearizability.Succeeded && len(errs) > 0:
-			return linearizability.NewViolation(invariantValidation, []int{i}, "op %d succeeded, but is invalid: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
-		case o.Outcome == linearizability.Rejected && o.Index == 0 && isValidationError(o.Err) && !containsError(errs, o.Err):
-			return linearizability.NewViolation(invariantValidation, []int{i}, "op %d failed with a validation error that does not apply to it\n%s", i, describe(i, o))
+		case o.Outcome == observed.Succeeded && len(errs) > 0:
+			return observed.NewViolation(invariantValidation, []int{i}, "op %d succeeded, but is invalid: %s\n%s", i, rpctypes.ErrorDesc(errs[0]), describe(i, o))
+		case o.Outcome == observed.Rejected && o.Index == 0 && isValidationError(o.Err) && !containsError(errs, o.Err):
+			return observed.NewViolation(invariantValidation, []int{i}, "op %d failed with a validation error that does not apply to it\n%s", i, describe(i, o))
 		}
 	}
 	for _, a := range log {
 		if m := unwrapRequest(a.Request); m != nil {
 			if errs := l.validate(m); len(errs) > 0 {
-				return linearizability.NewViolation(invariantValidation, nil, "entry %d.%d is invalid, and should not have reached the log: %s: %s", a.Index, a.Position,
-					rpctypes.ErrorDesc(errs[0]), linearizability.FormatMessage(m))
+				return observed.NewViolation(invariantValidation, nil, "entry %d.%d is invalid, and should not have reached the log: %s: %s", a.Index, a.Position,
+					rpctypes.ErrorDesc(errs[0]), observed.FormatMessage(m))
 			}
 		}
 	}

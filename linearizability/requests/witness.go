@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -27,16 +27,16 @@ import (
 // It trusts only the log positions that members report, and detects a wrong one if responses or
 // times contradict it. CheckPorcupine ignores positions, and covers the rest. A request that is
 // applied twice is missed if an equal one of unknown outcome can account for the duplicate.
-func CheckWitness(log []linearizability.Applied, h linearizability.History) *linearizability.Violation {
+func CheckWitness(log []observed.Applied, h observed.History) *observed.Violation {
 	return CheckWitnessWithMemberWrites(log, h, func(*pb.InternalRaftRequest) bool { return false })
 }
 
 // CheckWitnessWithMemberWrites is CheckWitness for runs in which members also write for lock and
 // election calls, which are not in the history. served reports whether a logged request may be such
 // a write. The locks package checks that they were requested.
-func CheckWitnessWithMemberWrites(log []linearizability.Applied, h linearizability.History, served func(*pb.InternalRaftRequest) bool) *linearizability.Violation {
+func CheckWitnessWithMemberWrites(log []observed.Applied, h observed.History, served func(*pb.InternalRaftRequest) bool) *observed.Violation {
 	w := witness{log: log, history: h, state: model.New(), claimed: make(map[logPosition]int, len(h)), served: served}
-	for _, check := range []func() *linearizability.Violation{w.checkLogOrder, w.claimPositions, w.replay, w.checkAllRequested, w.checkRealTime} {
+	for _, check := range []func() *observed.Violation{w.checkLogOrder, w.claimPositions, w.replay, w.checkAllRequested, w.checkRealTime} {
 		if v := check(); v != nil {
 			return v
 		}
@@ -45,26 +45,26 @@ func CheckWitnessWithMemberWrites(log []linearizability.Applied, h linearizabili
 }
 
 // checkLogOrder checks that log positions strictly increase.
-func (w *witness) checkLogOrder() *linearizability.Violation {
+func (w *witness) checkLogOrder() *observed.Violation {
 	for i := 1; i < len(w.log); i++ {
 		if a, b := w.log[i-1], w.log[i]; (logPosition{a.Index, a.Position}).compare(logPosition{b.Index, b.Position}) >= 0 {
-			return linearizability.NewViolation("linearizability", nil, "the log has entry %d.%d after entry %d.%d", b.Index, b.Position, a.Index, a.Position).
-				WithSubject(linearizability.Subject{Entries: []uint64{a.Index, b.Index}})
+			return observed.NewViolation("linearizability", nil, "the log has entry %d.%d after entry %d.%d", b.Index, b.Position, a.Index, a.Position).
+				WithSubject(observed.Subject{Entries: []uint64{a.Index, b.Index}})
 		}
 	}
 	return nil
 }
 
 // checkRealTime checks that positions agree with the order of calls and returns.
-func (w *witness) checkRealTime() *linearizability.Violation {
+func (w *witness) checkRealTime() *observed.Violation {
 	var positioned []int
 	for i := range w.history {
-		if o := &w.history[i]; o.Index > 0 && o.Outcome != linearizability.Unknown {
+		if o := &w.history[i]; o.Index > 0 && o.Outcome != observed.Unknown {
 			positioned = append(positioned, i)
 		}
 	}
 	all := ordering{invariant: "linearizability (real time)", ops: positioned, rank: rankOf,
-		exempt: func(o *linearizability.Operation) bool { return mayBeStale(o.Request) }}
+		exempt: func(o *observed.Operation) bool { return mayBeStale(o.Request) }}
 	if v := all.check(w.history); v != nil {
 		return w.explainStaleRead(v)
 	}
@@ -77,7 +77,7 @@ func (w *witness) checkRealTime() *linearizability.Violation {
 }
 
 // rankOf numbers log positions in order. A read at an entry ranks after all of that entry's writes.
-func rankOf(o *linearizability.Operation) uint64 {
+func rankOf(o *observed.Operation) uint64 {
 	const inEntryBits = 24
 	inEntry := uint64(1)<<inEntryBits - 1
 	if mayWrite(o.Request) {
@@ -96,8 +96,8 @@ func (p logPosition) compare(q logPosition) int {
 }
 
 type witness struct {
-	log     []linearizability.Applied
-	history linearizability.History
+	log     []observed.Applied
+	history observed.History
 	state   *model.State
 	claimed map[logPosition]int // the operation that reported each position
 	reads   []int               // sorted by applied index
@@ -105,17 +105,17 @@ type witness struct {
 }
 
 // claimPositions separates reads from writes, and checks that each write has its own position.
-func (w *witness) claimPositions() *linearizability.Violation {
+func (w *witness) claimPositions() *observed.Violation {
 	for i := range w.history {
 		o := &w.history[i]
-		if o.Outcome == linearizability.Unknown || o.Index == 0 {
-			if mayBeStale(o.Request) && (o.Outcome == linearizability.Succeeded || o.Outcome == linearizability.Rejected && isStateError(o.Err)) {
+		if o.Outcome == observed.Unknown || o.Index == 0 {
+			if mayBeStale(o.Request) && (o.Outcome == observed.Succeeded || o.Outcome == observed.Rejected && isStateError(o.Err)) {
 				// A newly bootstrapped member serves the empty state before the first entry.
 				w.reads = append(w.reads, i)
 				continue
 			}
-			if o.Outcome == linearizability.Succeeded || o.Outcome == linearizability.Rejected && isStateError(o.Err) {
-				return linearizability.NewViolation("linearizability", []int{i}, "the response depends on the state, but has no log position:\n%s", describe(i, o))
+			if o.Outcome == observed.Succeeded || o.Outcome == observed.Rejected && isStateError(o.Err) {
+				return observed.NewViolation("linearizability", []int{i}, "the response depends on the state, but has no log position:\n%s", describe(i, o))
 			}
 			continue
 		}
@@ -125,8 +125,8 @@ func (w *witness) claimPositions() *linearizability.Violation {
 		}
 		pos := logPosition{o.Index, o.Position}
 		if other, taken := w.claimed[pos]; taken {
-			return linearizability.NewViolation("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, pos.index, pos.position,
-				describe(other, &w.history[other]), describe(i, o)).WithSubject(linearizability.Subject{Entries: []uint64{pos.index}})
+			return observed.NewViolation("linearizability", []int{other, i}, "ops %d and %d both claim entry %d.%d:\n%s\n%s", other, i, pos.index, pos.position,
+				describe(other, &w.history[other]), describe(i, o)).WithSubject(observed.Subject{Entries: []uint64{pos.index}})
 		}
 		w.claimed[pos] = i
 	}
@@ -134,9 +134,9 @@ func (w *witness) claimPositions() *linearizability.Violation {
 	return nil
 }
 
-func (w *witness) replay() *linearizability.Violation {
+func (w *witness) replay() *observed.Violation {
 	next, found := 0, 0
-	readUpTo := func(index uint64) *linearizability.Violation {
+	readUpTo := func(index uint64) *observed.Violation {
 		for ; next < len(w.reads) && w.history[w.reads[next]].Index < index; next++ {
 			i := w.reads[next]
 			response, err := w.read(&w.history[i])
@@ -159,8 +159,8 @@ func (w *witness) replay() *linearizability.Violation {
 		response, err := a.ApplyFor(w.history[i].Caller, w.state)
 		found++
 		if want := wrapRequest(w.history[i].Request); !sameRequest(want, a.Request) {
-			return linearizability.NewViolation("linearizability", []int{i}, "entry %d.%d of the log differs from the request of op %d: %s\n%s", a.Index, a.Position, i,
-				linearizability.FormatMessage(a.Request), describe(i, &w.history[i])).WithSubject(linearizability.Subject{Entries: []uint64{a.Index}})
+			return observed.NewViolation("linearizability", []int{i}, "entry %d.%d of the log differs from the request of op %d: %s\n%s", a.Index, a.Position, i,
+				observed.FormatMessage(a.Request), describe(i, &w.history[i])).WithSubject(observed.Subject{Entries: []uint64{a.Index}})
 		}
 		if v := w.checkResponse(i, response, err); v != nil {
 			return v
@@ -169,7 +169,7 @@ func (w *witness) replay() *linearizability.Violation {
 	if found < len(w.claimed) {
 		return w.missingWriteViolation()
 	}
-	return readUpTo(linearizability.Never)
+	return readUpTo(observed.Never)
 }
 
 // isStateError reports whether only the state can cause err. Other errors may come from validation.
@@ -186,7 +186,7 @@ func isStateError(err error) bool {
 }
 
 // missingWriteViolation returns the violation for an acknowledged write that is not in the log.
-func (w *witness) missingWriteViolation() *linearizability.Violation {
+func (w *witness) missingWriteViolation() *observed.Violation {
 	inLog := make(map[logPosition]bool, len(w.log))
 	for _, a := range w.log {
 		inLog[logPosition{a.Index, a.Position}] = true
@@ -194,14 +194,14 @@ func (w *witness) missingWriteViolation() *linearizability.Violation {
 	for i := range w.history {
 		o := &w.history[i]
 		if pos := (logPosition{o.Index, o.Position}); w.claimed[pos] == i && mayWrite(o.Request) && o.Index > 0 && !inLog[pos] {
-			return linearizability.NewViolation("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, pos.index, pos.position, describe(i, o)).
-				WithSubject(linearizability.Subject{Entries: []uint64{pos.index}})
+			return observed.NewViolation("nothing acknowledged is lost", []int{i}, "op %d was acknowledged as entry %d.%d, which is not in the log:\n%s", i, pos.index, pos.position, describe(i, o)).
+				WithSubject(observed.Subject{Entries: []uint64{pos.index}})
 		}
 	}
 	panic("linearizability: a write is missing and can't be found")
 }
 
-func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
+func (w *witness) read(o *observed.Operation) (proto.Message, error) {
 	if err := w.state.Authorize(o.Caller, o.Request); err != nil {
 		return nil, err
 	}
@@ -211,7 +211,7 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 	case *pb.TxnRequest:
 		return w.state.Read(&pb.InternalRaftRequest{Txn: r})
 	case *pb.HashKVRequest:
-		if before := w.state.HashKVBefore(r); before != nil && o.Outcome == linearizability.Succeeded && o.Response.(*pb.HashKVResponse).GetCompactRevision() == before.GetCompactRevision() {
+		if before := w.state.HashKVBefore(r); before != nil && o.Outcome == observed.Succeeded && o.Response.(*pb.HashKVResponse).GetCompactRevision() == before.GetCompactRevision() {
 			return before, nil // the member cached it
 		}
 		resp, err := w.state.HashKV(r)
@@ -235,15 +235,15 @@ func (w *witness) read(o *linearizability.Operation) (proto.Message, error) {
 }
 
 // responseAs returns an operation's response, or nil if it has none of type M.
-func responseAs[M proto.Message](o *linearizability.Operation) M {
+func responseAs[M proto.Message](o *observed.Operation) M {
 	m, _ := o.Response.(M)
 	return m
 }
 
 // checkResponse compares an operation's result with the model's.
-func (w *witness) checkResponse(i int, response proto.Message, err error) *linearizability.Violation {
+func (w *witness) checkResponse(i int, response proto.Message, err error) *observed.Violation {
 	o := &w.history[i]
-	if (err == nil) != (o.Outcome == linearizability.Succeeded) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !isEquivalentAuthError(o, err) {
+	if (err == nil) != (o.Outcome == observed.Succeeded) || err != nil && (o.Err == nil || rpctypes.ErrorDesc(err) != rpctypes.ErrorDesc(o.Err)) && !isEquivalentAuthError(o, err) {
 		return w.outcomeViolation(i, response, err)
 	}
 	if err == nil && !sameResponse(o.Response, response) {

@@ -13,13 +13,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/search"
 	"github.com/detcd/detcd/linearizability/search/searchtest"
 )
 
 var options = search.Options{MaxSteps: 2_000_000, StepsPerOperation: 20,
-	Format: linearizability.FormatMessage}
+	Format: observed.FormatMessage}
 
 func check(t testing.TB, h search.History) search.Result {
 	return search.Check(t.Context(), h, options)

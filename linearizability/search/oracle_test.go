@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/reflect/protorange"
 
 	"github.com/detcd/detcd/internal/testutil/suite"
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/search"
 	"github.com/detcd/detcd/linearizability/search/searchtest"
 )
@@ -64,7 +64,7 @@ func TestCheck_AgreesWithBruteForce(t *testing.T) {
 func dump(h search.History) (text string) {
 	for _, o := range h.Operations {
 		text += fmt.Sprintf("%d..%d %v → %v\n", o.Call, o.Return,
-			linearizability.FormatMessage(o.Request), o.Response)
+			observed.FormatMessage(o.Request), o.Response)
 	}
 	for _, w := range h.Watches {
 		for _, d := range w.Deliveries {

@@ -9,15 +9,15 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // CheckReserve checks NOSPACE alarms that have a reserve. Stored data stays within the reserve, and
 // writes that fit it succeed.
 func CheckReserve(
-	t *linearizability.CommittedLog, h linearizability.History,
-) *linearizability.Violation {
+	t *observed.CommittedLog, h observed.History,
+) *observed.Violation {
 	if v := checkBound(t.Log(), t); v != nil {
 		return v
 	}
@@ -74,7 +74,7 @@ type ceiling struct {
 // checkBound sums the stored bytes after each request of log, which t has replayed. The model
 // decides which writes succeed, so this also checks the model. Tombstones are not counted, so
 // deletions are unlimited.
-func checkBound(log []linearizability.Applied, t *linearizability.CommittedLog) *linearizability.Violation {
+func checkBound(log []observed.Applied, t *observed.CommittedLog) *observed.Violation {
 	stored := usage{current: map[string]currentSize{}}
 	var ceilings []ceiling
 	for pos, a := range log {
@@ -99,9 +99,9 @@ func checkBound(log []linearizability.Applied, t *linearizability.CommittedLog) 
 		}
 		for _, c := range ceilings {
 			if stored.bytes > c.bytes {
-				return linearizability.NewViolation("what is stored with the space used up stays within the reserve", nil,
+				return observed.NewViolation("what is stored with the space used up stays within the reserve", nil,
 					"after %s %d bytes of values are stored, and no more than %d may be: member %x raised the alarm at %s", t.FormatPosition(pos), stored.bytes, c.bytes, c.member, t.FormatPosition(c.raisedPos)).
-					WithSubject(linearizability.Subject{Entries: []uint64{log[c.raisedPos].Index, a.Index}})
+					WithSubject(observed.Subject{Entries: []uint64{log[c.raisedPos].Index, a.Index}})
 			}
 		}
 	}
@@ -118,11 +118,11 @@ type rejection struct {
 // checkRejections checks that some state justifies each rejection. That state is no older than any
 // visible at the call, and no newer than the response. While an alarm is about to be raised, any
 // write may be rejected.
-func checkRejections(t *linearizability.CommittedLog, h linearizability.History) *linearizability.Violation {
+func checkRejections(t *observed.CommittedLog, h observed.History) *observed.Violation {
 	var pending []rejection
 	for i := range h {
 		o := &h[i]
-		if r := wrapStoringRequest(o.Request); r != nil && o.Outcome == linearizability.Rejected && o.Index == 0 && errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
+		if r := wrapStoringRequest(o.Request); r != nil && o.Outcome == observed.Rejected && o.Index == 0 && errors.Is(o.Err, rpctypes.ErrGRPCNoSpace) {
 			pending = append(pending, rejection{i, t.AppliedByStamp(o.Call), t.AppliedByStamp(o.Return), r})
 		}
 	}
@@ -136,8 +136,8 @@ func checkRejections(t *linearizability.CommittedLog, h linearizability.History)
 				pending = slices.Delete(pending, i, i+1)
 				i--
 			case n == r.to:
-				return linearizability.NewViolation("with the space used up, updates go on within the reserve", []int{r.op},
-					"op %d failed with NOSPACE, but every state between its call and its response accepts it: %s", r.op, linearizability.FormatMessage(o.Request))
+				return observed.NewViolation("with the space used up, updates go on within the reserve", []int{r.op},
+					"op %d failed with NOSPACE, but every state between its call and its response accepts it: %s", r.op, observed.FormatMessage(o.Request))
 			}
 		}
 		if n < len(t.Log()) {

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/logtest"
+	"github.com/detcd/detcd/linearizability/observed"
 	. "github.com/detcd/detcd/linearizability/space"
 )
 
@@ -32,7 +32,7 @@ func TestReserve_IsABound(t *testing.T) {
 		1500: "what is stored with the space used up stays within the reserve",
 	} {
 		log := logtest.NewLog(entries...)
-		committedLog := linearizability.NewCommittedLog(log,
+		committedLog := observed.NewCommittedLog(log,
 			logtest.ApplyTime) // in which nobody has raised an alarm
 		seen := slices.Clone(log)
 		seen[raised].Request = &pb.InternalRaftRequest{Alarm: raise(reserve)}
@@ -57,8 +57,8 @@ func TestReserve_WhoIsRefusedForNoReason(t *testing.T) {
 		{"an update, and no alarm is up yet", &pb.AlarmRequest{}, update, ""},
 	} {
 		log := logtest.NewLog(logtest.Put("a", "0"), c.alarm, logtest.Put("a", "0"))
-		refused := linearizability.Operation{Call: 550, Return: 650, Request: c.request, Outcome: linearizability.Rejected, Err: rpctypes.ErrGRPCNoSpace}
+		refused := observed.Operation{Call: 550, Return: 650, Request: c.request, Outcome: observed.Rejected, Err: rpctypes.ErrGRPCNoSpace}
 		t.Log(c.what)
-		logtest.WantViolation(t, CheckReserve(linearizability.NewCommittedLog(log, logtest.ApplyTime), linearizability.History{refused}), c.want)
+		logtest.WantViolation(t, CheckReserve(observed.NewCommittedLog(log, logtest.ApplyTime), observed.History{refused}), c.want)
 	}
 }

@@ -3,9 +3,9 @@
 package space
 
 import (
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Retention is the members' auto-compaction configuration. Times are nanoseconds by their clocks.
@@ -27,7 +27,7 @@ type Retention struct {
 
 // CheckRetention checks that auto-compaction removes no revision that must be retained, and that a
 // stable leader compacts older ones soon.
-func CheckRetention(t *linearizability.CommittedLog, h Retention) *linearizability.Violation {
+func CheckRetention(t *observed.CommittedLog, h Retention) *observed.Violation {
 	if h.Time == 0 && h.Revisions == 0 {
 		return nil
 	}
@@ -38,15 +38,15 @@ func CheckRetention(t *linearizability.CommittedLog, h Retention) *linearizabili
 }
 
 // checkRetained checks each automatic compaction.
-func (h *Retention) checkRetained(t *linearizability.CommittedLog) *linearizability.Violation {
+func (h *Retention) checkRetained(t *observed.CommittedLog) *observed.Violation {
 	for _, c := range t.Compactions() {
 		if !model.IsInternal(t.Log()[c.Position].Request) {
 			continue
 		}
 		compactedAt := t.AppliedAt(c.Position).Time
 		if maxRevision := h.compactableRevision(t, compactedAt, h.Time*1_000_000/(1_000_000+h.Drift)); c.Revision > maxRevision {
-			return linearizability.NewViolation("history is kept for its retention period", nil, "%s compacts to revision %d, but revision %d must stay readable", t.FormatPosition(c.Position), c.Revision, maxRevision).
-				WithSubject(linearizability.Subject{Entries: []uint64{t.Log()[c.Position].Index}})
+			return observed.NewViolation("history is kept for its retention period", nil, "%s compacts to revision %d, but revision %d must stay readable", t.FormatPosition(c.Position), c.Revision, maxRevision).
+				WithSubject(observed.Subject{Entries: []uint64{t.Log()[c.Position].Index}})
 		}
 	}
 	return nil
@@ -54,15 +54,15 @@ func (h *Retention) checkRetained(t *linearizability.CommittedLog) *linearizabil
 
 // compactableRevision returns the highest allowed compact revision at a time, if states up to age
 // old must stay readable.
-func (h *Retention) compactableRevision(t *linearizability.CommittedLog, now, age int64) int64 {
+func (h *Retention) compactableRevision(t *observed.CommittedLog, now, age int64) int64 {
 	return t.RevisionBefore(t.RevisionByTime(now-age), h.Revisions)
 }
 
 // checkCompactedInTime checks each second of each tenure, once the leader has had time to learn its
 // revisions' ages and to compact.
 func (h *Retention) checkCompactedInTime(
-	t *linearizability.CommittedLog,
-) *linearizability.Violation {
+	t *observed.CommittedLog,
+) *observed.Violation {
 	const second = 1_000_000_000
 	maxLag := h.CheckInterval
 	if h.Time > 0 {
@@ -73,8 +73,8 @@ func (h *Retention) checkCompactedInTime(
 	for _, tenure := range h.Tenures {
 		for now := tenure.From + maxLag; now <= tenure.To; now += second {
 			if want, got := h.compactableRevision(t, now, maxLag), compactedBy(t, now); got < want {
-				return linearizability.NewViolation("a leader compacts what is not to be kept", nil, "at %s history was compacted to revision %d, and should have been to %d at least: there was a leader since %s",
-					linearizability.FormatTime(now), got, want, linearizability.FormatTime(tenure.From))
+				return observed.NewViolation("a leader compacts what is not to be kept", nil, "at %s history was compacted to revision %d, and should have been to %d at least: there was a leader since %s",
+					observed.FormatTime(now), got, want, observed.FormatTime(tenure.From))
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func (h *Retention) checkCompactedInTime(
 }
 
 // compactedBy returns the compact revision at a true time, or 0.
-func compactedBy(t *linearizability.CommittedLog, time int64) (revision int64) {
+func compactedBy(t *observed.CommittedLog, time int64) (revision int64) {
 	applied := t.AppliedByTime(time)
 	for _, c := range t.Compactions() {
 		if c.Position < applied {

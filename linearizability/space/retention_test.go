@@ -6,14 +6,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/logtest"
+	"github.com/detcd/detcd/linearizability/observed"
 	. "github.com/detcd/detcd/linearizability/space"
 )
 
 // written is a log with a put in each second from 1 on, and with compactions; those with a revision below zero were asked for by a client.
-func written(seconds int64, compactions map[int64]int64) *linearizability.CommittedLog {
+func written(seconds int64, compactions map[int64]int64) *observed.CommittedLog {
 	var entries []logtest.Entry
 	for s := int64(1); s <= seconds; s++ {
 		entries = append(entries, logtest.At(10*s, logtest.Put("a", "")))
@@ -27,7 +27,7 @@ func written(seconds int64, compactions map[int64]int64) *linearizability.Commit
 			log[i].Request.Header = &pb.RequestHeader{AuthRevision: math.MaxUint64}
 		}
 	}
-	return linearizability.NewCommittedLog(log, when)
+	return observed.NewCommittedLog(log, when)
 }
 
 // Revision s+1 is made in second s.

@@ -1,21 +1,21 @@
 package watches
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // checkCancelOrder checks that a stream responds to create and cancel requests in order: a created
 // response follows the responses to all earlier cancels. parseWatch checks that a canceled watch
 // stays silent.
 func checkCancelOrder(
-	t *linearizability.CommittedLog, watches []*Record,
-) *linearizability.Violation {
+	t *observed.CommittedLog, watches []*Record,
+) *observed.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		for _, canceled := range stream {
 			if canceled.CancelCall == 0 {
 				continue
 			}
-			endedAt := uint64(linearizability.Never)
+			endedAt := uint64(observed.Never)
 			if n := len(canceled.Responses); n > 0 && freesID(canceled.Responses[n-1]) {
 				endedAt = canceled.Responses[n-1].Stamp
 			} else if canceled.cancelResponse != nil {
@@ -25,7 +25,7 @@ func checkCancelOrder(
 				if w.Call > canceled.CancelCall && len(w.Responses) > 0 &&
 					w.Responses[0].Stamp < endedAt {
 					return canceled.violation("a cancel is answered", "its cancel request at %s had no response by %s, when the later request for watch %d had one",
-						linearizability.FormatTime(canceled.CancelCall), linearizability.FormatTime(w.Responses[0].Stamp), w.index)
+						observed.FormatTime(canceled.CancelCall), observed.FormatTime(w.Responses[0].Stamp), w.index)
 				}
 			}
 		}

@@ -1,12 +1,12 @@
 package watches
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // checkNoneMissed checks that a watch delivered all matching events from its start to its last
 // complete or bookmarked revision. Later events may still arrive: see CheckCaughtUp.
-func checkNoneMissed(w *parsedWatch) *linearizability.Violation {
+func checkNoneMissed(w *parsedWatch) *observed.Violation {
 	upTo := int64(0)
 	for i := range w.responses {
 		switch m := &w.responses[i]; {
@@ -20,19 +20,19 @@ func checkNoneMissed(w *parsedWatch) *linearizability.Violation {
 }
 
 // checkComplete checks that all events up to a revision arrived in complete responses.
-func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizability.Violation {
-	received := make(map[linearizability.EventKey]bool)
+func (w *parsedWatch) checkComplete(invariant string, upTo int64) *observed.Violation {
+	received := make(map[observed.EventKey]bool)
 	for i := range w.responses {
 		for _, e := range w.responses[i].events {
-			received[linearizability.EventKeyOf(e)] = received[linearizability.EventKeyOf(e)] || w.responses[i].complete
+			received[observed.EventKeyOf(e)] = received[observed.EventKeyOf(e)] || w.responses[i].complete
 		}
 	}
 	for _, e := range w.expected {
 		if revisionOf(e) > upTo {
 			break
 		}
-		if !received[linearizability.EventKeyOf(e)] {
-			return w.eventViolation(e, 0, invariant, "it should be complete up to revision %d, but has missed %s", upTo, linearizability.FormatMessage(e))
+		if !received[observed.EventKeyOf(e)] {
+			return w.eventViolation(e, 0, invariant, "it should be complete up to revision %d, but has missed %s", upTo, observed.FormatMessage(e))
 		}
 	}
 	return nil
@@ -40,7 +40,7 @@ func (w *parsedWatch) checkComplete(invariant string, upTo int64) *linearizabili
 
 // CheckCaughtUp checks that every live watch has delivered all events up to the final revision.
 // Call it at the end of a run, long enough after the faults have healed.
-func CheckCaughtUp(t *linearizability.CommittedLog, watches []*Record, final int64) *linearizability.Violation {
+func CheckCaughtUp(t *observed.CommittedLog, watches []*Record, final int64) *observed.Violation {
 	for i, r := range watches {
 		w, v := parseWatch(t, i, r)
 		switch {

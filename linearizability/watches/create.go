@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // etcd's reasons for rejecting a watch, besides a compacted revision.
@@ -49,7 +49,7 @@ func (re *Record) rejectReasons() (reasons []string) {
 // checkCreation checks that a watch gets the requested id, or else one that is unused on its
 // stream. A request is rejected exactly if it is invalid or its id is in use. The rejection gives
 // the reason, and has no id.
-func checkCreation(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
+func checkCreation(t *observed.CommittedLog, watches []*Record) *observed.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		taken := make(map[int64]bool)
 		for _, received := range stream.lifecycleResponses() {
@@ -66,16 +66,16 @@ func checkCreation(t *linearizability.CommittedLog, watches []*Record) *lineariz
 			case IsAuthReason(r.GetCancelReason()), r.GetCancelReason() == ReasonNoLeader:
 				// package access checks these
 			case r.GetCanceled() && !slices.Contains(reasons, r.GetCancelReason()):
-				return received.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", linearizability.FormatTime(received.Stamp), r.GetCancelReason())
+				return received.watch.violation("created as asked", "it was rejected at %s for %q, which does not apply", observed.FormatTime(received.Stamp), r.GetCancelReason())
 			case r.GetCanceled() && id != -1:
-				return received.watch.violation("created as asked", "it was rejected at %s, but has the id %d", linearizability.FormatTime(received.Stamp), id)
+				return received.watch.violation("created as asked", "it was rejected at %s, but has the id %d", observed.FormatTime(received.Stamp), id)
 			case r.GetCanceled():
 			case len(reasons) > 0:
-				return received.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", linearizability.FormatTime(received.Stamp), reasons)
+				return received.watch.violation("created as asked", "it was created at %s, but should have been rejected for %q", observed.FormatTime(received.Stamp), reasons)
 			case requestedID != 0 && id != requestedID:
-				return received.watch.violation("created as asked", "it was created at %s with the id %d", linearizability.FormatTime(received.Stamp), id)
+				return received.watch.violation("created as asked", "it was created at %s with the id %d", observed.FormatTime(received.Stamp), id)
 			case taken[id]:
-				return received.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", linearizability.FormatTime(received.Stamp), id)
+				return received.watch.violation("created as asked", "it was created at %s with the id %d, which another watch has", observed.FormatTime(received.Stamp), id)
 			default:
 				taken[id] = true
 			}
@@ -88,7 +88,7 @@ func checkCreation(t *linearizability.CommittedLog, watches []*Record) *lineariz
 type streamWatches []*parsedWatch
 
 // groupByStream groups watches by stream, in order of each stream's first watch.
-func groupByStream(t *linearizability.CommittedLog, watches []*Record) (streams []streamWatches) {
+func groupByStream(t *observed.CommittedLog, watches []*Record) (streams []streamWatches) {
 	streamIndex := make(map[*Stream]int) // never ranged
 	for i, r := range watches {
 		w := &parsedWatch{Record: r, committedLog: t, index: i}

@@ -1,13 +1,13 @@
 package watches
 
 import (
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // checkIdleNotCanceled checks that a compaction does not cancel a watch whose range had no changes,
 // as it has missed nothing. It skips MissedUnknown watches, and those that start in the past, whose
 // clients cannot know when they have caught up.
-func checkIdleNotCanceled(w *parsedWatch) *linearizability.Violation {
+func checkIdleNotCanceled(w *parsedWatch) *observed.Violation {
 	if len(w.responses) == 0 || w.MissedUnknown {
 		return nil
 	}
@@ -28,5 +28,5 @@ func checkIdleNotCanceled(w *parsedWatch) *linearizability.Violation {
 		}
 	}
 	return w.violation("idle is spared", "it was canceled at %s for compact_revision %d, but nothing happened in its range from revision %d to %d",
-		linearizability.FormatTime(m.stamp), m.compactRevision, next, newest)
+		observed.FormatTime(m.stamp), m.compactRevision, next, newest)
 }

@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // CheckLatency checks watch latency against the bound of a fault-free period:
@@ -19,7 +19,7 @@ import (
 //     etcd, a stream with a watch that starts in the future need not respond.
 //
 // The watches must also pass Check.
-func CheckLatency(t *linearizability.CommittedLog, watches []*Record, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+func CheckLatency(t *observed.CommittedLog, watches []*Record, faultFree observed.FaultFreePeriod) *observed.Violation {
 	for _, stream := range groupByStream(t, watches) {
 		shared, faultFree := stream[0].Stream, faultFree
 		if shared == nil {
@@ -38,13 +38,13 @@ func CheckLatency(t *linearizability.CommittedLog, watches []*Record, faultFree 
 	return nil
 }
 
-func (s streamWatches) checkLatency(t *linearizability.CommittedLog, faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+func (s streamWatches) checkLatency(t *observed.CommittedLog, faultFree observed.FaultFreePeriod) *observed.Violation {
 	for _, unparsed := range s {
 		w, v := parseWatch(t, unparsed.index, unparsed.Record)
 		if v != nil {
 			return v
 		}
-		for _, check := range []func(linearizability.FaultFreePeriod) *linearizability.Violation{w.checkCreateAndCancelLatency, w.checkEventLatency, w.checkProgressNotify} {
+		for _, check := range []func(observed.FaultFreePeriod) *observed.Violation{w.checkCreateAndCancelLatency, w.checkEventLatency, w.checkProgressNotify} {
 			if v := check(faultFree); v != nil {
 				return v
 			}
@@ -62,7 +62,7 @@ func (s streamWatches) checkLatency(t *linearizability.CommittedLog, faultFree l
 		})
 		if i < 0 {
 			return s[0].violation("prompt", "its stream got a progress request at %s, and did not respond by %s with revision %d or later",
-				linearizability.FormatTime(requestedAt), linearizability.FormatTime(deadline), t.RevisionByTime(requestedAt))
+				observed.FormatTime(requestedAt), observed.FormatTime(deadline), t.RevisionByTime(requestedAt))
 		}
 		responses = responses[i+1:]
 	}
@@ -87,12 +87,12 @@ func (re *Record) createdAt() int64 {
 	return never
 }
 
-func (w *parsedWatch) checkCreateAndCancelLatency(faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+func (w *parsedWatch) checkCreateAndCancelLatency(faultFree observed.FaultFreePeriod) *observed.Violation {
 	if deadline, ok := faultFree.Deadline(w.SentAt); ok && w.createdAt() > deadline {
-		return w.violation("prompt", "it was requested at %s, and not created by %s", linearizability.FormatTime(w.SentAt), linearizability.FormatTime(deadline))
+		return w.violation("prompt", "it was requested at %s, and not created by %s", observed.FormatTime(w.SentAt), observed.FormatTime(deadline))
 	}
 	if deadline, ok := faultFree.Deadline(w.CancelSentAt); ok && w.CancelCall > 0 && w.endedAt() > deadline {
-		return w.violation("prompt", "its cancel request at %s had no response by %s", linearizability.FormatTime(w.CancelSentAt), linearizability.FormatTime(deadline))
+		return w.violation("prompt", "its cancel request at %s had no response by %s", observed.FormatTime(w.CancelSentAt), observed.FormatTime(deadline))
 	}
 	return nil
 }
@@ -107,8 +107,8 @@ func (re *Record) activeUntil() int64 {
 
 // checkEventLatency assumes that the received events are the expected ones, in order: see Check.
 func (w *parsedWatch) checkEventLatency(
-	faultFree linearizability.FaultFreePeriod,
-) *linearizability.Violation {
+	faultFree observed.FaultFreePeriod,
+) *observed.Violation {
 	var receivedAt []int64 // by event
 	for _, received := range w.Responses {
 		for range received.Response.GetEvents() {
@@ -122,13 +122,13 @@ func (w *parsedWatch) checkEventLatency(
 			return nil // no later event has a deadline either
 		}
 		if i >= len(receivedAt) || receivedAt[i] > deadline {
-			return w.eventViolation(e, uint64(deadline), "prompt", "it had not delivered by %s an event from %s: %s", linearizability.FormatTime(deadline), linearizability.FormatTime(happened), linearizability.FormatMessage(e))
+			return w.eventViolation(e, uint64(deadline), "prompt", "it had not delivered by %s an event from %s: %s", observed.FormatTime(deadline), observed.FormatTime(happened), observed.FormatMessage(e))
 		}
 	}
 	return nil
 }
 
-func (w *parsedWatch) checkProgressNotify(faultFree linearizability.FaultFreePeriod) *linearizability.Violation {
+func (w *parsedWatch) checkProgressNotify(faultFree observed.FaultFreePeriod) *observed.Violation {
 	if !w.Request.GetProgressNotify() || !w.created || w.firstRevision > w.committedLog.RevisionByTime(faultFree.From)+1 {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (w *parsedWatch) checkProgressNotify(faultFree linearizability.FaultFreePer
 		}
 		if !w.receivedBetween(due[i-1], deadline, func(r *pb.WatchResponse) bool { return r.GetWatchId() != -1 }) {
 			return w.violation("prompt", "progress notifications were due at %s and %s, but nothing arrived from the first until %s",
-				linearizability.FormatTime(due[i-1]), linearizability.FormatTime(due[i]), linearizability.FormatTime(deadline))
+				observed.FormatTime(due[i-1]), observed.FormatTime(due[i]), observed.FormatTime(deadline))
 		}
 	}
 	return nil
@@ -157,7 +157,7 @@ func (re *Record) receivedBetween(from, to int64, match func(*pb.WatchResponse) 
 
 // mustReportProgress reports whether a stream must respond to a progress request: it has a watch
 // throughout, and none that may start in the future.
-func (s streamWatches) mustReportProgress(t *linearizability.CommittedLog, faultFree linearizability.FaultFreePeriod, from, to int64) (required bool) {
+func (s streamWatches) mustReportProgress(t *observed.CommittedLog, faultFree observed.FaultFreePeriod, from, to int64) (required bool) {
 	for _, w := range s {
 		if w.Request.GetStartRevision() > t.RevisionByTime(faultFree.From)+1 && w.SentAt <= to && w.endedAt() >= from {
 			return false

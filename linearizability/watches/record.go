@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Record is one watch, on one stream and member, as its client observed it.
@@ -69,7 +69,7 @@ type Received struct {
 }
 
 // Check checks all watch invariants except those of CheckCaughtUp and CheckLatency.
-func Check(t *linearizability.CommittedLog, watches []*Record) *linearizability.Violation {
+func Check(t *observed.CommittedLog, watches []*Record) *observed.Violation {
 	if v := checkCreatedRevisions(t, watches); v != nil {
 		return v
 	}
@@ -78,7 +78,7 @@ func Check(t *linearizability.CommittedLog, watches []*Record) *linearizability.
 		if v != nil {
 			return v
 		}
-		for _, check := range []func(*parsedWatch) *linearizability.Violation{
+		for _, check := range []func(*parsedWatch) *observed.Violation{
 			checkResume, checkStartRevision, checkOrdered, checkUnique, checkEventsMatch, checkPrevKV, checkBookmarks, checkAtomic, checkNoneMissed, checkCancelReason, checkIdleNotCanceled,
 			checkNoGapCrossed} {
 			if v := check(parsed); v != nil {
@@ -152,7 +152,7 @@ func mergeFragments(w *Record) []mergedResponse {
 // parsedWatch is a Record with its merged responses and expected events.
 type parsedWatch struct {
 	*Record
-	committedLog *linearizability.CommittedLog
+	committedLog *observed.CommittedLog
 	index        int // in the list of watches
 	responses    []mergedResponse
 	// created is set if the watch was accepted. It then starts at firstRevision.
@@ -167,7 +167,7 @@ const invariantPrefix = "watch: "
 // parseWatch parses a record, and checks its structure. The first response is created, and has no
 // events. Nothing follows canceled. Fragments come only on request. No header has a revision that
 // was not yet visible.
-func parseWatch(t *linearizability.CommittedLog, index int, r *Record) (*parsedWatch, *linearizability.Violation) {
+func parseWatch(t *observed.CommittedLog, index int, r *Record) (*parsedWatch, *observed.Violation) {
 	w := &parsedWatch{Record: r, committedLog: t, index: index, responses: mergeFragments(r)}
 	for i := range w.responses {
 		m := &w.responses[i]
@@ -177,12 +177,12 @@ func parseWatch(t *linearizability.CommittedLog, index int, r *Record) (*parsedW
 		case m.created && len(m.events) > 0:
 			return nil, w.violation("created comes first", "it comes with %d events", len(m.events))
 		case i > 0 && w.responses[i-1].canceled:
-			return nil, w.violation("canceled is the last", "another response follows at %s", linearizability.FormatTime(m.stamp))
+			return nil, w.violation("canceled is the last", "another response follows at %s", observed.FormatTime(m.stamp))
 		case m.canceled && len(m.events) > 0:
 			return nil, w.violation("canceled is the last", "it comes with %d events", len(m.events))
 		case m.revision > t.RevisionByStamp(m.stamp):
-			return nil, w.violation("nothing before it happened", "the header has revision %d at %s, when the latest was %d", m.revision, linearizability.FormatTime(m.stamp), t.RevisionByStamp(m.stamp)).
-				WithSubject(linearizability.Subject{Revisions: []int64{m.revision, t.RevisionByStamp(m.stamp)}, Until: m.stamp})
+			return nil, w.violation("nothing before it happened", "the header has revision %d at %s, when the latest was %d", m.revision, observed.FormatTime(m.stamp), t.RevisionByStamp(m.stamp)).
+				WithSubject(observed.Subject{Revisions: []int64{m.revision, t.RevisionByStamp(m.stamp)}, Until: m.stamp})
 		}
 	}
 	for i, received := range r.Responses {
@@ -225,7 +225,7 @@ func (re *Record) key() []byte {
 
 // inRange reports whether an event is in the watched range, ignoring filters.
 func (w *parsedWatch) inRange(e *mvccpb.Event) bool {
-	return linearizability.InRange(e.GetKv().GetKey(), w.key(), w.Request.GetRangeEnd())
+	return observed.InRange(e.GetKv().GetKey(), w.key(), w.Request.GetRangeEnd())
 }
 
 func (w *parsedWatch) matches(e *mvccpb.Event) bool {
@@ -248,16 +248,16 @@ func (w *parsedWatch) events() (all []*mvccpb.Event) {
 	return all
 }
 
-func (w *parsedWatch) violation(invariant, format string, args ...any) *linearizability.Violation {
-	return linearizability.NewViolation(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, requested at %s (%s): %s",
-		w.index, w.Client, w.Member, linearizability.FormatTime(w.Call), linearizability.FormatMessage(w.Request), fmt.Sprintf(format, args...)).
-		WithSubject(linearizability.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
+func (w *parsedWatch) violation(invariant, format string, args ...any) *observed.Violation {
+	return observed.NewViolation(invariantPrefix+invariant, nil, "watch %d of watcher %d at member %x, requested at %s (%s): %s",
+		w.index, w.Client, w.Member, observed.FormatTime(w.Call), observed.FormatMessage(w.Request), fmt.Sprintf(format, args...)).
+		WithSubject(observed.Subject{Watches: []int{w.index}, Members: []uint64{w.Member}})
 }
 
 // eventViolation is violation for an event that arrived or was due at a stamp, which is 0 if
 // unknown.
-func (w *parsedWatch) eventViolation(e *mvccpb.Event, stamp uint64, invariant, format string, args ...any) *linearizability.Violation {
-	return w.violation(invariant, format, args...).WithSubject(linearizability.Subject{Keys: []linearizability.Range{{Key: e.GetKv().GetKey()}},
+func (w *parsedWatch) eventViolation(e *mvccpb.Event, stamp uint64, invariant, format string, args ...any) *observed.Violation {
+	return w.violation(invariant, format, args...).WithSubject(observed.Subject{Keys: []observed.Range{{Key: e.GetKv().GetKey()}},
 		Revisions: []int64{revisionOf(e)}, Until: stamp})
 }
 

@@ -4,16 +4,16 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // checkStartRevision checks that a watch delivers nothing before its start revision, even a future
 // one. Without a start revision, it starts after the created response's revision. That may be old
 // if the member lags; checkCreatedRevisions bounds it.
-func checkStartRevision(w *parsedWatch) *linearizability.Violation {
+func checkStartRevision(w *parsedWatch) *observed.Violation {
 	for _, e := range w.events() {
 		if revisionOf(e) < w.firstRevision {
-			return w.eventViolation(e, 0, "starts where asked", "it starts at revision %d, but delivers %s", w.firstRevision, linearizability.FormatMessage(e))
+			return w.eventViolation(e, 0, "starts where asked", "it starts at revision %d, but delivers %s", w.firstRevision, observed.FormatMessage(e))
 		}
 	}
 	return nil
@@ -22,8 +22,8 @@ func checkStartRevision(w *parsedWatch) *linearizability.Violation {
 // checkCreatedRevisions checks that a process never goes back. A created response's revision is no
 // older than any that the process sent to a watch before the request.
 func checkCreatedRevisions(
-	t *linearizability.CommittedLog, watches []*Record,
-) *linearizability.Violation {
+	t *observed.CommittedLog, watches []*Record,
+) *observed.Violation {
 	type process struct{ member, incarnation uint64 }
 	type header struct {
 		stamp    uint64

@@ -18,7 +18,7 @@ import (
 
 	"github.com/detcd/detcd/internal/interleave"
 	"github.com/detcd/detcd/internal/interleave/explore"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node"
@@ -43,9 +43,9 @@ type whole struct {
 
 	mu      sync.Mutex // nobody comes to a point while holding it
 	stamps  uint64
-	log     []linearizability.Applied
-	first   []linearizability.Timestamp // of each entry, from index 1 on
-	history linearizability.History
+	log     []observed.Applied
+	first   []observed.Timestamp // of each entry, from index 1 on
+	history observed.History
 	watches []*watches.Record
 }
 
@@ -99,13 +99,13 @@ func (w *whole) Failed(err error) { w.Errorf("the member failed: %v", err) }
 func (w *whole) Committed(e core.LogEntry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.first = append(w.first, linearizability.Timestamp{Stamp: w.stamp()})
+	w.first = append(w.first, observed.Timestamp{Stamp: w.stamp()})
 	b, err := logentry.Decode(e.Data, format.Newest)
 	if err != nil {
 		return // raft's own, or a change of members
 	}
 	for i, r := range b.Requests {
-		w.log = append(w.log, linearizability.Applied{Index: e.Index, Position: uint32(i), Request: r})
+		w.log = append(w.log, observed.Applied{Index: e.Index, Position: uint32(i), Request: r})
 	}
 }
 
@@ -117,11 +117,11 @@ func (w *whole) stamp() uint64 {
 
 // ask makes a request and notes what comes of it, as the API server does for a client.
 func ask[Req proto.Message, Resp any](w *whole, ctx context.Context, client int, u *calls.Unary[Req, Resp], r Req, message func(Resp) proto.Message) (Resp, error) {
-	w.Note("asks: %v", linearizability.FormatMessage(r))
+	w.Note("asks: %v", observed.FormatMessage(r))
 	w.mu.Lock()
 	op := len(w.history)
-	w.history = append(w.history, linearizability.Operation{Client: client, Call: w.stamp(), Return: linearizability.Never, Request: proto.Clone(r),
-		Outcome: linearizability.Unknown, Member: 1, Incarnation: 1})
+	w.history = append(w.history, observed.Operation{Client: client, Call: w.stamp(), Return: observed.Never, Request: proto.Clone(r),
+		Outcome: observed.Unknown, Member: 1, Incarnation: 1})
 	w.mu.Unlock()
 	var p calls.Pending[Req, Resp]
 	reads := false
@@ -148,9 +148,9 @@ func ask[Req proto.Message, Resp any](w *whole, ctx context.Context, client int,
 	}
 	switch {
 	case err == nil:
-		h.Outcome, h.Response, h.Return = linearizability.Succeeded, message(resp), w.stamp()
+		h.Outcome, h.Response, h.Return = observed.Succeeded, message(resp), w.stamp()
 	case reads || o.Status.ID == 0 || h.Index != 0 || request.CertainlyNotApplied(err):
-		h.Outcome, h.Return = linearizability.Rejected, w.stamp()
+		h.Outcome, h.Return = observed.Rejected, w.stamp()
 	}
 	w.Note("is answered: %v %v", h.Response, err)
 	return resp, err
@@ -284,7 +284,7 @@ func (c *watcher) handle(r *pb.WatchRequest) {
 
 // told notes a response.
 func (c *watcher) told(r *pb.WatchResponse) {
-	c.Note("is told: %v", linearizability.FormatMessage(r))
+	c.Note("is told: %v", observed.FormatMessage(r))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	told := watches.Received{Stamp: c.stamp(), Response: r}
@@ -334,8 +334,8 @@ func (c *watcher) ask() {
 func (w *whole) judge(settled bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	committed := linearizability.NewCommittedLog(w.log, func(index uint64) linearizability.Timestamp { return w.first[index-1] })
-	broken := []*linearizability.Violation{requests.CheckWitness(w.log, w.history), requests.CheckRevisions(w.history), watches.Check(committed, w.watches)}
+	committed := observed.NewCommittedLog(w.log, func(index uint64) observed.Timestamp { return w.first[index-1] })
+	broken := []*observed.Violation{requests.CheckWitness(w.log, w.history), requests.CheckRevisions(w.history), watches.Check(committed, w.watches)}
 	if settled {
 		broken = append(broken, watches.CheckCaughtUp(committed, w.watches, committed.Revision()))
 	}

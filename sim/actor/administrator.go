@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -118,7 +118,7 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 			a.SwitchEndpoint()
 		}
 		// A refusal at apply time is final: the user already exists, or does not.
-		done(ok || o.Outcome == linearizability.Rejected && o.Index > 0 &&
+		done(ok || o.Outcome == observed.Rejected && o.Index > 0 &&
 			!client.OfIdentity(o.Err))
 	}
 	op = a.Send(m, "")

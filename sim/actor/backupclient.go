@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/client"
@@ -82,7 +82,7 @@ func (c *backupClient) takeBackup() {
 	download := &backupDownload{backupClient: c, member: c.At, began: c.Run.Now()}
 	if p := c.At.Process; p != nil && p.Member.Status().Leader != 0 {
 		for i := range c.Run.History {
-			if o := &c.Run.History[i]; o.Outcome == linearizability.Succeeded {
+			if o := &c.Run.History[i]; o.Outcome == observed.Succeeded {
 				download.acknowledged = max(download.acknowledged, o.Index)
 			}
 		}

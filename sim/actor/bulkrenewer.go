@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/world"
@@ -82,7 +82,7 @@ func (r *bulkRenewer) renewAll() {
 	responses, renewalIndex := make([]*pb.LeaseKeepAliveResponse, len(held)), make([]int, len(held))
 	for i, rec := range held {
 		renewalIndex[i] = len(rec.Renewals)
-		rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{SentAt: requestedAt, Until: requestedAt + int64(client.UnknownFor), Outcome: linearizability.Unknown}})
+		rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{SentAt: requestedAt, Until: requestedAt + int64(client.UnknownFor), Outcome: observed.Unknown}})
 	}
 	r.Calls.NewCall(r.Calls.Rand.Duration(500*time.Millisecond, 4*time.Second), func(rpc *client.Call) {
 		cred := r.Calls.Token() // once for the stream
@@ -105,7 +105,7 @@ func (r *bulkRenewer) renewAll() {
 				responses[i] = nil
 			}
 			r.Renewed(rec, act, reply, responses[i])
-			if act.Outcome != linearizability.Rejected {
+			if act.Outcome != observed.Rejected {
 				r.held = append(r.held, rec)
 			}
 		}

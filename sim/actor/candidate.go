@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
@@ -131,17 +131,17 @@ func pollLeader(a *Actors, c *client.Connection) {
 			return
 		}
 		c.SwitchEndpoint()
-		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.ID, Name: client.ElectionName, Call: a.Stamp(), Return: linearizability.Never}
+		rec := &locks.ElectionRecord{Kind: locks.Leader, Client: c.ID, Name: client.ElectionName, Call: a.Stamp(), Return: observed.Never}
 		a.Elections = append(a.Elections, rec)
 		q := &v3electionpb.LeaderRequest{Name: rec.Name}
 		c.Invoke(4*time.Second, q, func(reply client.Reply) {
-			a.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, linearizability.FormatTime(rec.Call), client.OutcomeText(reply))
+			a.Story.SayOf(story.OfClients, "client %d receives the election's leader, requested at %s: %v", c.ID, observed.FormatTime(rec.Call), client.OutcomeText(reply))
 			switch v := reply.Value.(type) {
 			case *v3electionpb.LeaderResponse:
-				rec.Outcome, rec.KV, rec.Return = linearizability.Succeeded, v.GetKv(), a.Stamp()
+				rec.Outcome, rec.KV, rec.Return = observed.Succeeded, v.GetKv(), a.Stamp()
 			case error:
 				if client.HasMessage(v, "election: no leader") {
-					rec.Outcome, rec.Return = linearizability.Rejected, a.Stamp()
+					rec.Outcome, rec.Return = observed.Rejected, a.Stamp()
 				}
 			}
 			pollLeader(a, c)

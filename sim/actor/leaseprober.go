@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/workload"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -86,7 +86,7 @@ func (p *leaseProber) act() {
 func (p *leaseProber) recordFor(id int64) *leases.Record {
 	rec := p.records[id]
 	if rec == nil {
-		rec = &leases.Record{Client: p.Client.ID, ID: id, Grant: leases.TimedCall{Outcome: linearizability.Rejected}}
+		rec = &leases.Record{Client: p.Client.ID, ID: id, Grant: leases.TimedCall{Outcome: observed.Rejected}}
 		p.records[id] = rec
 		p.Run.Leases = append(p.Run.Leases, rec)
 	}

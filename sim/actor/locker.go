@@ -6,8 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -60,7 +60,7 @@ func (l *locker) lock() {
 	l.waiting = true
 	l.AwaitLock(rec, l.Rand.Duration(time.Second, 25*time.Second), func() {
 		l.waiting = false
-		if rec.Outcome != linearizability.Succeeded {
+		if rec.Outcome != observed.Succeeded {
 			l.endSession()
 			return
 		}

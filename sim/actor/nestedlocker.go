@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -55,7 +55,7 @@ func (l *nestedLocker) lock() {
 	rec := l.Enqueue(l.name)
 	l.AwaitLock(rec, 10*time.Second, func() {
 		var hold time.Duration
-		if rec.Outcome == linearizability.Succeeded {
+		if rec.Outcome == observed.Succeeded {
 			hold = l.Rand.Duration(0, 10*time.Second)
 		}
 		l.Run.World.After(hold, world.Client, func() {

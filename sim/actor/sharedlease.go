@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -128,7 +128,7 @@ func (s *sharedLeaseClient) hold(remaining int) {
 func (s *sharedLeaseClient) release(remaining int) {
 	var key []byte
 	for _, rec := range s.records {
-		if rec.Outcome == linearizability.Succeeded {
+		if rec.Outcome == observed.Succeeded {
 			key, rec.Until = rec.Key, s.Run.Now()
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
@@ -136,7 +136,7 @@ func (c *Checks) checkShows(p *cluster.Process, due *dueWrites) {
 		}
 		if why, allowed := c.lossAllowed[history]; !skips.Acknowledged.SkipIf(&c.Counts, allowed, why) {
 			history.Fail(&cluster.Failure{Invariant: InvariantAcknowledged,
-				Subject: linearizability.Subject{Members: []uint64{uint64(p.Replica.Peer.ID)}},
+				Subject: observed.Subject{Members: []uint64{uint64(p.Replica.Peer.ID)}},
 				Message: fmt.Sprintf("op %d has changed %q at revision %d, but leader %s %s",
 					w.op, w.key, w.revision, p.Replica.Name, reason)})
 		}

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/check/skips"
@@ -30,7 +30,7 @@ type Checks struct {
 	// Older is the older build's newest format in a mixed cluster, and otherwise 0.
 	Older format.Version
 	// OnDeferred is called for each request that is aborted on a read-set conflict, to be retried.
-	OnDeferred func(linearizability.Applied)
+	OnDeferred func(observed.Applied)
 	// Saving is the member from which a client is reading a snapshot, or nil.
 	Saving *cluster.Replica
 
@@ -57,7 +57,7 @@ type ledger struct {
 	acked      ackedWrites
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
-	Log []linearizability.Applied
+	Log []observed.Applied
 	// Next is the index of the first entry that no member has applied yet. Last is the term of the
 	// entry before it.
 	Next, Last     uint64
@@ -69,7 +69,7 @@ type ledger struct {
 	Newest map[uint64]uint64
 	// First is when each entry was first applied, from index 1 on. Signed is whether each entry's
 	// format records the authors of its requests.
-	First  []linearizability.Timestamp
+	First  []observed.Timestamp
 	Signed []bool
 	// UnixMs is when an entry of requests was proposed, or 0. Led is when a leader last applied it.
 	// Both are keyed by index.
@@ -94,20 +94,20 @@ func newLedger(cluster uint64) ledger {
 }
 
 // Reset resets the checks for a new cluster, whose initial state contains the given requests.
-func (c *Checks) Reset(initial *statemachine.View, requests []linearizability.Applied) {
+func (c *Checks) Reset(initial *statemachine.View, requests []observed.Applied) {
 	index, _ := initial.Applied()
 	c.ledger = newLedger(c.Setup.Node.ClusterID)
 	c.Memberships = replicas.Members{}
 	c.Log, c.Next, c.format = requests, index+1, initial.Format()
 	c.serving = initial.ClusterVersion() != ""
-	c.First = make([]linearizability.Timestamp, index)
+	c.First = make([]observed.Timestamp, index)
 	c.Signed = make([]bool, index)
 	c.sendQueue.sizes = make([]int, index)
 }
 
 // CommittedLog returns the model of the committed log so far.
-func (c *Checks) CommittedLog() *linearizability.CommittedLog {
-	return linearizability.NewCommittedLog(c.Log, func(index uint64) linearizability.Timestamp { return c.First[index-1] })
+func (c *Checks) CommittedLog() *observed.CommittedLog {
+	return observed.NewCommittedLog(c.Log, func(index uint64) observed.Timestamp { return c.First[index-1] })
 }
 
 // handleCommitted checks and records an entry that a member is about to apply.
@@ -134,7 +134,7 @@ func (c *Checks) handleCommitted(ps *processState, e core.LogEntry) {
 	c.recordNewEntry(e, hash)
 	c.Last = e.Term
 	c.Signed = append(c.Signed, logentry.Needs(e.Data) >= format.Authors)
-	c.First = append(c.First, linearizability.Timestamp{Stamp: c.Stamp(), Time: c.Now()})
+	c.First = append(c.First, observed.Timestamp{Stamp: c.Stamp(), Time: c.Now()})
 	c.sendQueue.sizes = append(c.sendQueue.sizes, len(e.Data))
 	b, err := logentry.Decode(e.Data, format.Newest)
 	if err != nil {
@@ -182,7 +182,7 @@ func (c *Checks) handleCommitted(ps *processState, e core.LogEntry) {
 	skipTo := c.checkGap(e, b)
 	for i, req := range b.Requests {
 		req.ProtoReflect().SetUnknown(nil) // the model ignores the proposer's read set
-		c.Log = append(c.Log, linearizability.Applied{Index: e.Index, Position: uint32(i),
+		c.Log = append(c.Log, observed.Applied{Index: e.Index, Position: uint32(i),
 			Request: req, SkipTo: skipTo})
 		skipTo = 0
 		if req.GetClusterVersionSet() != nil {

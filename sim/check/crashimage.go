@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/internal/mark"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/core"
@@ -136,7 +136,7 @@ func (c *memberCopy) open() bool {
 }
 
 func (c *memberCopy) fail(invariant, format string, args ...any) {
-	c.replica.Cluster.Fail(&cluster.Failure{Invariant: invariant, Subject: linearizability.Subject{Members: []uint64{uint64(c.replica.Peer.ID)}},
+	c.replica.Cluster.Fail(&cluster.Failure{Invariant: invariant, Subject: observed.Subject{Members: []uint64{uint64(c.replica.Peer.ID)}},
 		Message: fmt.Sprintf("if %s lost power now, ", c.replica.Name) + fmt.Sprintf(format, args...)})
 }
 

@@ -3,7 +3,7 @@ package check
 import (
 	"fmt"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/cluster"
 )
@@ -54,8 +54,8 @@ func (ps *processState) failStaleRead(index, committed uint64, began int64) {
 	ps.checks.Fail(&cluster.Failure{
 		Invariant: invariantReadIndex,
 		Message: fmt.Sprintf("%s began a read at %s, when entry %d was committed. The read is "+
-			"confirmed with index %d", ps.Replica.Name, linearizability.FormatTime(began), committed, index),
-		Subject: linearizability.Subject{
+			"confirmed with index %d", ps.Replica.Name, observed.FormatTime(began), committed, index),
+		Subject: observed.Subject{
 			Members: []uint64{uint64(ps.Replica.Peer.ID)},
 			Entries: []uint64{index, committed},
 		},

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/cluster"
 )
 
@@ -15,7 +15,7 @@ func (ps *processState) checkNoDiskReads() {
 		return
 	}
 	ps.checks.Fail(&cluster.Failure{Invariant: "an entry is applied without a wait for the disk",
-		Subject: linearizability.Subject{Entries: []uint64{ps.applying.Index}},
+		Subject: observed.Subject{Entries: []uint64{ps.applying.Index}},
 		Message: fmt.Sprintf("%s reads its disk %d times while it applies entry %d", ps.Replica.Name, reads, ps.applying.Index)})
 }
 
@@ -30,7 +30,7 @@ func (ps *processState) handleAborted(index uint64, positions []int) {
 	for first > 0 && c.Log[first-1].Index == index {
 		first--
 	}
-	kept := slices.DeleteFunc(c.Log[first:], func(a linearizability.Applied) bool {
+	kept := slices.DeleteFunc(c.Log[first:], func(a observed.Applied) bool {
 		if !slices.Contains(positions, int(a.Position)) {
 			return false
 		}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/storage/wal"
@@ -175,7 +175,7 @@ func (ps *processState) failAt(index uint64, invariant, format string, args ...a
 	ps.checks.Fail(&cluster.Failure{
 		Invariant: invariant,
 		Message:   ps.Replica.Name + " " + fmt.Sprintf(format, args...),
-		Subject: linearizability.Subject{
+		Subject: observed.Subject{
 			Members: []uint64{uint64(ps.Replica.Peer.ID)},
 			Entries: []uint64{index},
 		},

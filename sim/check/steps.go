@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
@@ -119,7 +119,7 @@ func (c *Checks) recordNewEntry(e core.LogEntry, hash uint64) {
 		return
 	}
 	if e.Term == s.lastEmptyTerm {
-		c.Fail(&cluster.Failure{Invariant: "a leader writes one empty entry", Subject: linearizability.Subject{Entries: []uint64{e.Index}},
+		c.Fail(&cluster.Failure{Invariant: "a leader writes one empty entry", Subject: observed.Subject{Entries: []uint64{e.Index}},
 			Message: fmt.Sprintf("entry %d is the second empty entry of term %d: Raft has refused a membership change", e.Index, e.Term)})
 	}
 	s.lastEmptyTerm = e.Term
@@ -129,9 +129,9 @@ func (c *Checks) recordNewEntry(e core.LogEntry, hash uint64) {
 func (c *Checks) NotAbandoned(op int, index uint64, abandonedAt int64) {
 	if proposedAt := c.steps.proposedAt[index]; abandonedAt != 0 && proposedAt > abandonedAt {
 		c.Fail(&cluster.Failure{Invariant: "what its client has given up is not proposed again",
-			Subject: linearizability.Subject{Ops: []int{op}, Entries: []uint64{index}},
+			Subject: observed.Subject{Ops: []int{op}, Entries: []uint64{index}},
 			Message: fmt.Sprintf("op %d was abandoned at %s. It was applied by entry %d, whose leader was elected, or was sent it, at %s",
-				op, linearizability.FormatTime(abandonedAt), index, linearizability.FormatTime(proposedAt))})
+				op, observed.FormatTime(abandonedAt), index, observed.FormatTime(proposedAt))})
 	}
 }
 

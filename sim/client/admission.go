@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/cluster"
@@ -67,7 +67,7 @@ func (c *admissionChecker) observeError(err error) {
 }
 
 func (c *admissionChecker) check(a Answer) {
-	subject := linearizability.Subject{Ops: []int{c.op}, Clients: []int{c.ID}}
+	subject := observed.Subject{Ops: []int{c.op}, Clients: []int{c.ID}}
 	if problem := c.checkRequireLeader(a); problem != "" {
 		c.Run.Fail(&cluster.Failure{Invariant: "who asks for a leader waits for one, and is refused when there was none for an election timeout", Subject: subject,
 			Message: fmt.Sprintf("op %d returns %v. Its client requires a leader: %v. %s", c.op, a.Err, c.requiresLeader, problem)})

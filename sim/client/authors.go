@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/sim/cluster"
@@ -79,7 +79,7 @@ func (cl *Clients) NoteAuthors(v *statemachine.View) {
 
 // observedAuthors returns the authors from NoteAuthors and from History responses. Each time is
 // corrected by the error of the clock that it was read from.
-func (cl *Clients) observedAuthors(t *linearizability.CommittedLog) []requests.Author {
+func (cl *Clients) observedAuthors(t *observed.CommittedLog) []requests.Author {
 	all := slices.Clone(cl.authored)
 	for _, o := range cl.History {
 		resp, _ := o.Response.(*inspectpb.HistoryResponse)
@@ -91,7 +91,7 @@ func (cl *Clients) observedAuthors(t *linearizability.CommittedLog) []requests.A
 		}
 	}
 	for i := range all {
-		if pos := t.PositionOf(all[i].Revision); pos != linearizability.NoPosition {
+		if pos := t.PositionOf(all[i].Revision); pos != observed.NoPosition {
 			all[i].Time -= int64(cl.Checks.ClockError[t.Log()[pos].Index])
 		}
 	}

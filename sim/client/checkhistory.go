@@ -9,11 +9,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/access"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/space"
@@ -42,22 +42,22 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 		cl.Violated(requests.CheckRevisions(cl.History))
 	}
 	committedLog := c.CommittedLog()
-	for _, check := range []func() *linearizability.Violation{
-		func() *linearizability.Violation {
+	for _, check := range []func() *observed.Violation{
+		func() *observed.Violation {
 			limits := cl.Admitter.Limits
 			return requests.CheckValidation(c.Log, cl.History, requests.Limits{TxnOps: limits.MaxTxnOps, RequestBytes: limits.MaxRequestBytes})
 		},
-		func() *linearizability.Violation { return watches.Check(committedLog, cl.Watches) },
-		func() *linearizability.Violation {
+		func() *observed.Violation { return watches.Check(committedLog, cl.Watches) },
+		func() *observed.Violation {
 			return watches.CheckCaughtUp(committedLog, cl.Watches, committedLog.Revision())
 		},
-		func() *linearizability.Violation {
+		func() *observed.Violation {
 			return requests.CheckLatency(cl.FaultFree.waits, cl.FaultFree.FaultFreePeriod)
 		},
-		func() *linearizability.Violation {
+		func() *observed.Violation {
 			return watches.CheckLatency(committedLog, cl.Watches, cl.FaultFree.FaultFreePeriod)
 		},
-		func() *linearizability.Violation {
+		func() *observed.Violation {
 			bounds := cl.leaseBounds()
 			bounds.OnExpiry = func(hadDeadline bool) {
 				if !skips.LeaseDeadline.SkipIf(&cl.Counts, !hadDeadline, skips.ShortTenure) {
@@ -66,21 +66,21 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 			}
 			return leases.Check(committedLog, cl.Leases, cl.leaseLists, bounds)
 		},
-		func() *linearizability.Violation { return locks.Check(committedLog, cl.Locks, cl.leaseBounds()) },
-		func() *linearizability.Violation {
+		func() *observed.Violation { return locks.Check(committedLog, cl.Locks, cl.leaseBounds()) },
+		func() *observed.Violation {
 			return locks.CheckLatency(committedLog, cl.Locks, cl.FaultFree.FaultFreePeriod)
 		},
-		func() *linearizability.Violation { return cl.checkAccess(committedLog) },
-		func() *linearizability.Violation {
+		func() *observed.Violation { return cl.checkAccess(committedLog) },
+		func() *observed.Violation {
 			return requests.CheckAuthors(committedLog, cl.History, cl.observedAuthors(committedLog), func(index uint64) bool { return c.Signed[index-1] })
 		},
-		func() *linearizability.Violation { return space.CheckRetention(committedLog, cl.compactionBounds()) },
-		func() *linearizability.Violation { return space.CheckReserve(committedLog, cl.History) },
-		func() *linearizability.Violation {
+		func() *observed.Violation { return space.CheckRetention(committedLog, cl.compactionBounds()) },
+		func() *observed.Violation { return space.CheckReserve(committedLog, cl.History) },
+		func() *observed.Violation {
 			return locks.CheckElections(committedLog, cl.Elections, cl.Observed)
 		},
-		func() *linearizability.Violation { return locks.CheckObserversCaughtUp(committedLog, cl.Observed) },
-		func() *linearizability.Violation { return replicas.CheckBackups(c.Log, cl.Backups) },
+		func() *observed.Violation { return locks.CheckObserversCaughtUp(committedLog, cl.Observed) },
+		func() *observed.Violation { return replicas.CheckBackups(c.Log, cl.Backups) },
 	} {
 		if cl.Failure == nil {
 			cl.Violated(check())
@@ -93,7 +93,7 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 		cl.Counts.PorcupineChecked = uint64(report.Responses)
 	}
 	for i := range cl.History {
-		if cl.History[i].Outcome == linearizability.Succeeded {
+		if cl.History[i].Outcome == observed.Succeeded {
 			cl.Counts.PorcupineSkipped++
 		}
 	}
@@ -106,8 +106,8 @@ func (cl *Clients) CheckHistory() (visualize func(io.Writer) error) {
 }
 
 func (cl *Clients) checkAccess(
-	committedLog *linearizability.CommittedLog,
-) (v *linearizability.Violation) {
+	committedLog *observed.CommittedLog,
+) (v *observed.Violation) {
 	if cl.Setup.Users {
 		cl.Counts.Access, v = access.Check(access.Run{CommittedLog: committedLog, History: cl.History, Calls: cl.accesses, Watches: cl.Watches, TokenExpired: cl.tokenMayBeExpired})
 	}
@@ -183,7 +183,7 @@ const maxConflictAborts = 4
 
 // countConflictAbort counts the aborts of a hot-key transaction, identified by the value that it
 // puts.
-func (cl *Clients) countConflictAbort(a linearizability.Applied) {
+func (cl *Clients) countConflictAbort(a observed.Applied) {
 	ops := a.Request.GetTxn().GetSuccess()
 	if len(ops) == 0 || !bytes.Equal(ops[0].GetRequestPut().GetKey(), RivalKey) {
 		return
@@ -192,7 +192,7 @@ func (cl *Clients) countConflictAbort(a linearizability.Applied) {
 	cl.conflictAborts[name]++
 	if cl.conflictAborts[name] > maxConflictAborts {
 		cl.Fail(&cluster.Failure{Invariant: "a hot key starves no request",
-			Subject: linearizability.Subject{Entries: []uint64{a.Index}},
+			Subject: observed.Subject{Entries: []uint64{a.Index}},
 			Message: fmt.Sprintf("entry %d aborts a request that was already aborted %d times on a conflict", a.Index, maxConflictAborts)})
 	}
 }

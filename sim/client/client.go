@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/core"
@@ -140,8 +140,8 @@ func (c *Client) Ask(msg proto.Message, group string) *Call {
 	c.Op = len(r.History)
 	op, s := c.Op, c.At
 	cred := c.Who.Show()
-	r.History = append(r.History, linearizability.Operation{Client: c.ID, Caller: cred.caller, Call: r.Stamp(), Return: linearizability.Never,
-		Request: unwrapRequest(msg), Outcome: linearizability.Unknown, Member: uint64(s.Peer.ID)})
+	r.History = append(r.History, observed.Operation{Client: c.ID, Caller: cred.caller, Call: r.Stamp(), Return: observed.Never,
+		Request: unwrapRequest(msg), Outcome: observed.Unknown, Member: uint64(s.Peer.ID)})
 	r.Groups = append(r.Groups, group)
 	r.Methods = append(r.Methods, methodPath(msg))
 	if !c.isLoad && !isInspectRequest(msg) {
@@ -237,7 +237,7 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 	c.authRevision = a.authRevision
 	switch {
 	case a.Err == nil:
-		o.Outcome, o.Response, o.Return = linearizability.Succeeded, a.Response, r.Stamp()
+		o.Outcome, o.Response, o.Return = observed.Succeeded, a.Response, r.Stamp()
 		c.Seen = max(c.Seen, HeaderOf(a.Response).GetRevision())
 		if q, ok := o.Request.(*pb.CompactionRequest); ok {
 			r.Compacted = max(r.Compacted, q.GetRevision())
@@ -255,7 +255,7 @@ func (c *Client) handleAnswer(op int, a Answer, incarnation uint32) {
 			r.OnAnswer(op)
 		}
 	case a.Certain:
-		o.Outcome, o.Return = linearizability.Rejected, r.Stamp()
+		o.Outcome, o.Return = observed.Rejected, r.Stamp()
 		r.Counts.Refused++
 	default:
 		r.Counts.Unknown++
@@ -299,7 +299,7 @@ func (c *Client) retryAfterRestart(needLeader bool) {
 func (c *Client) finishOp(op int, ok bool) {
 	c.Op = -1
 	r := c.Run
-	if r.History[op].Outcome == linearizability.Unknown && r.History[op].Err == nil {
+	if r.History[op].Outcome == observed.Unknown && r.History[op].Err == nil {
 		r.Counts.Unknown++
 	}
 	if c.Done != nil {

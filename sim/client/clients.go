@@ -14,11 +14,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/access"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/watches"
@@ -98,7 +98,7 @@ type Clients struct {
 
 // records holds the clients' observations.
 type records struct {
-	History linearizability.History
+	History observed.History
 	// sent and succeeded count the requests that use up Setup.MaxOps: all but detcd's own calls
 	// and the load.
 	sent, succeeded int
@@ -242,7 +242,7 @@ const (
 const AuditKey = "a/audit"
 
 // Waiting returns the operations in flight.
-func (cl *Clients) Waiting() (s linearizability.Subject) {
+func (cl *Clients) Waiting() (s observed.Subject) {
 	for _, c := range cl.clients {
 		if c.Op >= 0 {
 			s.Ops, s.Clients = append(s.Ops, c.Op), append(s.Clients, c.ID)

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/replicas"
 	"github.com/detcd/detcd/sim/report/story"
 )
@@ -26,8 +26,8 @@ func (cl *Clients) observeReply(call *Call, reply Reply) {
 		member := uint64(call.To.Peer.ID)
 		v := cl.Checks.Headers.Check(member, uint64(reply.incarnation), header, call.minHeader, replicas.ResponseKind{SameProcess: reply.incarnation == call.startIncarnation, NeedsLeader: dependsOnLeader(response), NoRevision: isMembershipResponse(response)})
 		if v != nil {
-			v.Message += fmt.Sprintf("\nIt is the response to a call made at %s: %v", linearizability.FormatTime(call.startedAt), story.Text{Message: response})
-			cl.Violated(v.WithSubject(linearizability.Subject{Leases: leaseIDsIn(response), From: uint64(call.startedAt)}))
+			v.Message += fmt.Sprintf("\nIt is the response to a call made at %s: %v", observed.FormatTime(call.startedAt), story.Text{Message: response})
+			cl.Violated(v.WithSubject(observed.Subject{Leases: leaseIDsIn(response), From: uint64(call.startedAt)}))
 		}
 	}
 }

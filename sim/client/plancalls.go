@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/plan"
 )
@@ -84,7 +84,7 @@ func (p *planCalls) sessionFor(c *Client, lease int64) *Session {
 	if s == nil {
 		s = p.newSession(c, lease)
 		p.sessions[lease] = s
-		s.Lease = &leases.Record{Client: c.ID, ID: lease, Grant: leases.TimedCall{Outcome: linearizability.Rejected}}
+		s.Lease = &leases.Record{Client: c.ID, ID: lease, Grant: leases.TimedCall{Outcome: observed.Rejected}}
 		p.run.Leases = append(p.run.Leases, s.Lease)
 	}
 	return s
@@ -191,7 +191,7 @@ func (cl *Clients) electionsSince(key *v3electionpb.LeaderKey) int {
 // an election, or 0 for a lock.
 func (p *planCalls) release(key []byte, revision int64) (lease int64, held bool) {
 	answered := func(rec *locks.Record) bool {
-		return rec.Outcome == linearizability.Succeeded && bytes.Equal(rec.Key, key)
+		return rec.Outcome == observed.Succeeded && bytes.Equal(rec.Key, key)
 	}
 	i := slices.IndexFunc(p.run.Locks, answered)
 	if i < 0 {

@@ -8,9 +8,9 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
 	"github.com/detcd/detcd/linearizability/locks"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/world"
 )
 
@@ -34,7 +34,7 @@ var (
 // Enqueue records that the session requests a lock, or campaigns, with its lease.
 func (s *Session) Enqueue(name []byte) *locks.Record {
 	r := s.Run
-	rec := &locks.Record{Client: s.Client.ID, Name: name, Lease: s.Lease, Call: r.Stamp(), Return: linearizability.Never, SentAt: r.Now(), EndedAt: leases.Forever,
+	rec := &locks.Record{Client: s.Client.ID, Name: name, Lease: s.Lease, Call: r.Stamp(), Return: observed.Never, SentAt: r.Now(), EndedAt: leases.Forever,
 		Until: leases.Forever}
 	r.Locks = append(r.Locks, rec)
 	return rec
@@ -73,7 +73,7 @@ func (s *Session) AwaitElection(rec *locks.Record, value []byte, timeout time.Du
 		leader := resp.GetLeader()
 		s.recordAcquired(rec, leader.GetKey())
 		rec.Revision = leader.GetRev()
-		campaign.Outcome, campaign.Return, campaign.Key, campaign.Revision = linearizability.Succeeded, rec.Return, leader.GetKey(), leader.GetRev()
+		campaign.Outcome, campaign.Return, campaign.Key, campaign.Revision = observed.Succeeded, rec.Return, leader.GetKey(), leader.GetRev()
 		done(leader)
 	})
 }
@@ -89,7 +89,7 @@ func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.
 	call.waitsForClients = true
 	call.lock = rec
 	call.onCancel = func() {
-		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, linearizability.FormatTime(rec.Call), call.To.Name)
+		s.logf(rec.Lease, "stops waiting for %s, requested at %s, and %s sees the cancellation", rec.Name, observed.FormatTime(rec.Call), call.To.Name)
 	}
 	call.Planned(q)
 	call.Dispatch()
@@ -97,16 +97,16 @@ func (s *Session) waitInQueue(rec *locks.Record, timeout time.Duration, q proto.
 
 func (s *Session) recordAcquired(rec *locks.Record, key []byte) {
 	r := s.Run
-	rec.Outcome, rec.Key, rec.From, rec.EndedAt, rec.Return = linearizability.Succeeded, key, r.Now(), r.Now(), r.Stamp()
-	s.logf(rec.Lease, "acquires %s, requested at %s: %s", rec.Name, linearizability.FormatTime(rec.Call), rec.Key)
+	rec.Outcome, rec.Key, rec.From, rec.EndedAt, rec.Return = observed.Succeeded, key, r.Now(), r.Now(), r.Stamp()
+	s.logf(rec.Lease, "acquires %s, requested at %s: %s", rec.Name, observed.FormatTime(rec.Call), rec.Key)
 }
 
 // recordFailure records a failed acquisition. goneText is the error for a deleted queue key.
 func (s *Session) recordFailure(rec *locks.Record, reply Reply, goneText string) {
-	s.logf(rec.Lease, "fails to acquire %s, requested at %s: %v", rec.Name, linearizability.FormatTime(rec.Call), OutcomeText(reply))
+	s.logf(rec.Lease, "fails to acquire %s, requested at %s: %v", rec.Name, observed.FormatTime(rec.Call), OutcomeText(reply))
 	rec.EndedAt = s.Run.Now()
 	if HasMessage(reply.Value, goneText) {
-		rec.Outcome, rec.Return = linearizability.Rejected, s.Run.Stamp()
+		rec.Outcome, rec.Return = observed.Rejected, s.Run.Stamp()
 	}
 }
 
@@ -135,7 +135,7 @@ func (s *Session) retryIfRefused(reply Reply, retry func()) bool {
 }
 
 func (s *Session) newElectionRecord(kind locks.ElectionKind) *locks.ElectionRecord {
-	rec := &locks.ElectionRecord{Kind: kind, Client: s.Client.ID, Name: ElectionName, Call: s.Run.Stamp(), Return: linearizability.Never}
+	rec := &locks.ElectionRecord{Kind: kind, Client: s.Client.ID, Name: ElectionName, Call: s.Run.Stamp(), Return: observed.Never}
 	s.Run.Elections = append(s.Run.Elections, rec)
 	return rec
 }
@@ -151,9 +151,9 @@ func (s *Session) Proclaim(key *v3electionpb.LeaderKey, value []byte, done func(
 		s.logf(s.Lease, "receives the result of proclaiming %s: %v", rec.Value, OutcomeText(reply))
 		switch {
 		case Is[*v3electionpb.ProclaimResponse](reply.Value):
-			rec.Outcome, rec.Return = linearizability.Succeeded, s.Run.Stamp()
+			rec.Outcome, rec.Return = observed.Succeeded, s.Run.Stamp()
 		case refused:
-			rec.Outcome, rec.Return = linearizability.Rejected, s.Run.Stamp()
+			rec.Outcome, rec.Return = observed.Rejected, s.Run.Stamp()
 		}
 		done(refused)
 	})
@@ -168,11 +168,11 @@ func (s *Session) Resign(key *v3electionpb.LeaderKey, done func(answered bool)) 
 	q := &v3electionpb.ResignRequest{Leader: key}
 	s.Calls.Invoke(4*time.Second, q, func(reply Reply) {
 		if Is[*v3electionpb.ResignResponse](reply.Value) {
-			rec.Outcome, rec.Return = linearizability.Succeeded, s.Run.Stamp()
+			rec.Outcome, rec.Return = observed.Succeeded, s.Run.Stamp()
 		}
 		if s.retryIfRefused(reply, func() { s.Resign(key, done) }) {
 			return
 		}
-		done(rec.Outcome == linearizability.Succeeded)
+		done(rec.Outcome == observed.Succeeded)
 	})
 }

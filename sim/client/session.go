@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world"
@@ -61,7 +61,7 @@ func (s *Session) Open(done func(ok bool)) {
 // Grant requests a lease, and starts to keep it alive.
 func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 	s.Lease = &leases.Record{Client: s.Client.ID, ID: request.ID, TTL: request.TTL, Request: request,
-		Grant: leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown}}
+		Grant: leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: observed.Unknown}}
 	rec := s.Lease
 	s.Run.Leases = append(s.Run.Leases, rec)
 	s.Gone = false
@@ -72,11 +72,11 @@ func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 			resp := o.Response.(*pb.LeaseGrantResponse)
 			rec.ID, rec.TTL, rec.Index, rec.Position = resp.GetID(), resp.GetTTL(), o.Index, o.Position
 			rec.Grant.Until = s.Run.Now()
-			rec.Grant.Outcome = linearizability.Succeeded
+			rec.Grant.Outcome = observed.Succeeded
 			s.startKeepAlive()
-		} else if o.Outcome == linearizability.Rejected {
+		} else if o.Outcome == observed.Rejected {
 			rec.Grant.Until = s.Run.Now()
-			rec.Grant.Outcome = linearizability.Rejected
+			rec.Grant.Outcome = observed.Rejected
 		}
 		done(ok)
 	})
@@ -110,10 +110,10 @@ func (s *Session) renew(generation int, rec *leases.Record) {
 	s.RenewOnce(rec, func(act *leases.TTLCall) {
 		urgent := false
 		switch {
-		case act.Outcome == linearizability.Unknown:
+		case act.Outcome == observed.Unknown:
 			s.Calls.SwitchEndpoint()
 			urgent = true
-		case act.Outcome == linearizability.Rejected:
+		case act.Outcome == observed.Rejected:
 			s.Gone = true
 			s.Keeping = false
 			return
@@ -127,7 +127,7 @@ func (s *Session) RenewOnce(rec *leases.Record, done func(act *leases.TTLCall)) 
 	index := len(rec.Renewals)
 	requestedAt := s.Run.Now()
 	rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{
-		SentAt: requestedAt, Until: requestedAt + int64(UnknownFor), Outcome: linearizability.Unknown}})
+		SentAt: requestedAt, Until: requestedAt + int64(UnknownFor), Outcome: observed.Unknown}})
 	timeout := s.Calls.Rand.Duration(300*time.Millisecond, 3*time.Second)
 	r := &pb.LeaseKeepAliveRequest{ID: rec.ID}
 	s.Calls.Invoke(timeout, r, func(reply Reply) {
@@ -143,16 +143,16 @@ func (s *Session) Renewed(rec *leases.Record, act *leases.TTLCall, reply Reply, 
 	requestedAt := act.SentAt
 	switch {
 	case resp == nil:
-		s.logf(rec, "gets no response to its renewal of lease %x, requested at %s: %v", rec.ID, linearizability.FormatTime(requestedAt), reply.Value)
+		s.logf(rec, "gets no response to its renewal of lease %x, requested at %s: %v", rec.ID, observed.FormatTime(requestedAt), reply.Value)
 	default:
-		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), linearizability.Succeeded, resp.GetTTL(), resp.GetHeader().GetRevision()
+		act.Until, act.Outcome, act.TTL, act.Revision = s.Run.Now(), observed.Succeeded, resp.GetTTL(), resp.GetHeader().GetRevision()
 		if resp.GetTTL() == 0 {
-			act.Outcome = linearizability.Rejected
+			act.Outcome = observed.Rejected
 			s.logf(rec, "learns that lease %x is gone", rec.ID)
 			break
 		}
 		s.Run.Counts.Renewed++
-		s.logf(rec, "has renewed lease %x, requested at %s: %d s", rec.ID, linearizability.FormatTime(requestedAt), resp.GetTTL())
+		s.logf(rec, "has renewed lease %x, requested at %s: %d s", rec.ID, observed.FormatTime(requestedAt), resp.GetTTL())
 	}
 	if reply.Refused { // no member has seen it
 		act.SentAt = leases.Forever
@@ -182,15 +182,15 @@ func (s *Session) TimeToLiveOf(rec *leases.Record, keys bool) {
 		if !ok {
 			return
 		}
-		a := leases.TTLCall{TimedCall: leases.TimedCall{SentAt: requestedAt, Until: s.Run.Now(), Outcome: linearizability.Succeeded}, TTL: resp.GetGrantedTTL(), Remaining: resp.GetTTL(),
+		a := leases.TTLCall{TimedCall: leases.TimedCall{SentAt: requestedAt, Until: s.Run.Now(), Outcome: observed.Succeeded}, TTL: resp.GetGrantedTTL(), Remaining: resp.GetTTL(),
 			WithKeys: keys, Call: called, Return: s.Run.Stamp(), Revision: resp.GetHeader().GetRevision()}
 		for _, key := range resp.GetKeys() {
 			a.Keys = append(a.Keys, string(key))
 		}
 		if resp.GetTTL() < 0 {
-			a.Outcome = linearizability.Rejected
+			a.Outcome = observed.Rejected
 		}
-		s.logf(rec, "learns that lease %x has %d of %d s left, requested at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), linearizability.FormatTime(requestedAt))
+		s.logf(rec, "learns that lease %x has %d of %d s left, requested at %s", rec.ID, resp.GetTTL(), resp.GetGrantedTTL(), observed.FormatTime(requestedAt))
 		rec.TimeToLives = append(rec.TimeToLives, a)
 	})
 }
@@ -206,18 +206,18 @@ func (s *Session) Revoke(done func()) {
 	s.Abandon()
 	rec := s.Lease
 	index := len(rec.Revokes)
-	rec.Revokes = append(rec.Revokes, leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: linearizability.Unknown})
+	rec.Revokes = append(rec.Revokes, leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: observed.Unknown})
 	s.Ask("", &pb.LeaseRevokeRequest{ID: rec.ID}, func(op int, ok bool) {
 		act, o := &rec.Revokes[index], &s.Run.History[op]
 		switch {
 		case ok:
 			act.Until = s.Run.Now()
-			act.Outcome = linearizability.Succeeded
+			act.Outcome = observed.Succeeded
 			act.Index = o.Index
 			act.Position = o.Position
-		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == linearizability.Rejected:
+		case o.Index > 0 && errors.Is(o.Err, rpctypes.ErrGRPCLeaseNotFound), o.Outcome == observed.Rejected:
 			act.Until = s.Run.Now()
-			act.Outcome = linearizability.Rejected
+			act.Outcome = observed.Rejected
 		}
 		done()
 	})
@@ -242,7 +242,7 @@ type randSource interface {
 // LeaseIDs returns the ids of all granted leases, in order.
 func (cl *Clients) LeaseIDs() (ids []int64) {
 	for _, rec := range cl.Leases {
-		if rec.Grant.Outcome == linearizability.Succeeded {
+		if rec.Grant.Outcome == observed.Succeeded {
 			ids = append(ids, rec.ID)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/sim/check/skips"
 )
@@ -13,7 +13,7 @@ import (
 // stable leader. Every response must then arrive within a bound. No other phase can distinguish a
 // response that is never sent from one lost to a fault.
 type FaultFree struct {
-	linearizability.FaultFreePeriod
+	observed.FaultFreePeriod
 	On     bool
 	MaxOps int // limit on the length of the whole history
 	waits  []requests.Wait

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/report/story"
 )
 
@@ -23,7 +23,7 @@ func (a Answer) String() string {
 func OutcomeText(reply Reply) string {
 	switch v := reply.Value.(type) {
 	case proto.Message:
-		return linearizability.FormatMessage(v)
+		return observed.FormatMessage(v)
 	case error:
 		return v.Error()
 	}

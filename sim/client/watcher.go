@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/report/story"
@@ -258,7 +258,7 @@ func (w *Watcher) handleResponse(s *watchStream, resp *pb.WatchResponse, from, a
 		return
 	}
 	if rec == nil || s.Ended[rec] {
-		r.Fail(&cluster.Failure{Invariant: "watch: a response has its watch", Message: "there is no watch " + linearizability.FormatMessage(resp)})
+		r.Fail(&cluster.Failure{Invariant: "watch: a response has its watch", Message: "there is no watch " + observed.FormatMessage(resp)})
 		return
 	}
 	rec.Responses = append(rec.Responses, told)

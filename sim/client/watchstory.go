@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/report/story"
@@ -38,7 +38,7 @@ type watchScan struct {
 
 // describeOmitted describes the events in these revisions that the watch should have received, but
 // did not.
-func (s *watchScan) describeOmitted(t *linearizability.CommittedLog) string {
+func (s *watchScan) describeOmitted(t *observed.CommittedLog) string {
 	events := watches.MissedEvents(t, s.watch, s.first, s.last, s.sent)
 	if len(events) == 0 {
 		return ""
@@ -55,7 +55,7 @@ func eventsText(events []*mvccpb.Event) string {
 	}
 	var texts []string
 	for _, e := range events[:min(len(events), maxEventsShown)] {
-		texts = append(texts, linearizability.FormatMessage(e))
+		texts = append(texts, observed.FormatMessage(e))
 	}
 	if more := len(events) - maxEventsShown; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more", more))
@@ -80,7 +80,7 @@ func (s *watchStream) logCancel(rec *watches.Record) {
 
 // responseText formats a response without its watch id.
 func responseText(resp *pb.WatchResponse) string {
-	return strings.TrimPrefix(linearizability.FormatMessage(resp), fmt.Sprintf("watch %d ", resp.GetWatchId()))
+	return strings.TrimPrefix(observed.FormatMessage(resp), fmt.Sprintf("watch %d ", resp.GetWatchId()))
 }
 
 // logResponse adds a received response to the story.

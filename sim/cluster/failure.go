@@ -7,15 +7,15 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // Failure describes a violated invariant: Invariant names it, and Story explains the violation.
 type Failure struct {
 	Invariant string
 	Message   string
-	linearizability.Subject
-	Differences []linearizability.Difference
+	observed.Subject
+	Differences []observed.Difference
 
 	// At, Event and Lines are the time, event number and story length at detection.
 	At    time.Duration
@@ -48,7 +48,7 @@ func (c *Cluster) Failf(invariant, format string, args ...any) {
 }
 
 // Violated calls Fail for a violation from package linearizability, unless v is nil.
-func (c *Cluster) Violated(v *linearizability.Violation) {
+func (c *Cluster) Violated(v *observed.Violation) {
 	if v != nil {
 		c.Fail(&Failure{Invariant: v.Invariant, Message: v.Message, Subject: v.Subject,
 			Differences: v.Differences})

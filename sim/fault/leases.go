@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/internal/mark"
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world"
@@ -147,9 +147,9 @@ func (sf *secondFailure) failSuccessor(rng *prng.Source, former *cluster.Replica
 		}
 		s.RenewOnce(s.Lease, func(answer *leases.TTLCall) {
 			switch answer.Outcome {
-			case linearizability.Succeeded:
+			case observed.Succeeded:
 				markFailedTwice.Hit()
-			case linearizability.Rejected:
+			case observed.Rejected:
 				sf.grantLongLease()
 			}
 			fail(rng.Duration(0, 300*time.Millisecond))

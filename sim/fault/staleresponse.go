@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/detcd/detcd/internal/mark"
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
@@ -143,7 +143,7 @@ func (r *staleResponses) sendRequestsWhenReady(s *cluster.Replica, until time.Du
 
 func (r *staleResponses) newestLease() (newest *leases.Record) {
 	for _, l := range r.clients.Leases {
-		if l.Grant.Outcome == linearizability.Succeeded {
+		if l.Grant.Outcome == observed.Succeeded {
 			newest = l
 		}
 	}

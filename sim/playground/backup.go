@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/sim/client"
@@ -92,14 +92,14 @@ func (s *Session) prepareRestore(file []byte) error {
 		replica.Reverted = replica.Host.Wipe()
 	}
 	s.restoredBackup = file
-	afterBackup := func(a linearizability.Applied) bool { return a.Index > backupIndex }
+	afterBackup := func(a observed.Applied) bool { return a.Index > backupIndex }
 	s.resetChecks(machine, slices.DeleteFunc(slices.Clone(log), afterBackup))
 	return nil
 }
 
 // resetChecks restarts the checks for a restored cluster. The requests that the backup should
 // contain count as its first entry, so later responses verify the backup.
-func (s *Session) resetChecks(initial *statemachine.Machine, restored []linearizability.Applied) {
+func (s *Session) resetChecks(initial *statemachine.Machine, restored []observed.Applied) {
 	r, h := s.run, &s.checker
 	index, _ := initial.Applied()
 	h.firstOp = len(r.Clients.History)

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/client"
 )
 
@@ -35,9 +35,9 @@ func callText(m proto.Message) string {
 		return "compare failed"
 	case *mvccpb.KeyValue:
 		if len(r.GetValue()) == 0 {
-			return linearizability.FormatKey(r.GetKey())
+			return observed.FormatKey(r.GetKey())
 		}
-		return linearizability.FormatKey(r.GetKey()) + "=" + linearizability.FormatValue(
+		return observed.FormatKey(r.GetKey()) + "=" + observed.FormatValue(
 			r.GetValue())
 	case *mvccpb.Event:
 		if r.GetType() == mvccpb.DELETE {
@@ -53,9 +53,9 @@ func callText(m proto.Message) string {
 	case *pb.LeaseKeepAliveResponse:
 		return fmt.Sprintf("%d s from now", r.GetTTL())
 	case *v3lockpb.LockRequest:
-		return "lock " + linearizability.FormatKey(r.GetName())
+		return "lock " + observed.FormatKey(r.GetName())
 	case *v3lockpb.LockResponse:
-		return "held, by the key " + linearizability.FormatKey(r.GetKey())
+		return "held, by the key " + observed.FormatKey(r.GetKey())
 	case *pb.MemberListRequest:
 		return "list the members"
 	case *pb.MemberListResponse:
@@ -74,7 +74,7 @@ func callText(m proto.Message) string {
 		*pb.MemberAddResponse, *pb.MemberPromoteResponse, *pb.MemberRemoveResponse:
 		return "OK"
 	}
-	return linearizability.FormatMessage(m)
+	return observed.FormatMessage(m)
 }
 
 func rangeRequestText(r *pb.RangeRequest) string {
@@ -110,9 +110,9 @@ func keysText(key, end []byte) string {
 	last := len(key) - 1
 	if last >= 0 && len(end) == len(key) && bytes.HasPrefix(end, key[:last]) &&
 		int(end[last]) == int(key[last])+1 {
-		return linearizability.FormatKey(key) + "*"
+		return observed.FormatKey(key) + "*"
 	}
-	return linearizability.FormatRange(key, end)
+	return observed.FormatRange(key, end)
 }
 
 func describeReply(a client.Answer) (class, text string) {

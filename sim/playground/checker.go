@@ -5,7 +5,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node/port"
@@ -25,13 +25,13 @@ type historyChecker struct {
 	explanation         string
 
 	// All maps are looked up, never ranged.
-	lockKeys   map[string]bool                      // keys of locks and elections
-	backupLogs map[string][]linearizability.Applied // by backup: the log when it was taken
-	restored   map[*pb.InternalRaftRequest]bool     // requests contained in restored backups
+	lockKeys   map[string]bool                  // keys of locks and elections
+	backupLogs map[string][]observed.Applied    // by backup: the log when it was taken
+	restored   map[*pb.InternalRaftRequest]bool // requests contained in restored backups
 }
 
 func newHistoryChecker() historyChecker {
-	return historyChecker{lockKeys: map[string]bool{}, backupLogs: map[string][]linearizability.Applied{},
+	return historyChecker{lockKeys: map[string]bool{}, backupLogs: map[string][]observed.Applied{},
 		restored: map[*pb.InternalRaftRequest]bool{}}
 }
 
@@ -84,7 +84,7 @@ func (h *historyChecker) isLockRequest(in *pb.InternalRaftRequest) bool {
 }
 
 // violationTime returns the time of the last response involved in a violation.
-func violationTime(v *linearizability.Violation, history linearizability.History, now time.Duration) recording.Time {
+func violationTime(v *observed.Violation, history observed.History, now time.Duration) recording.Time {
 	var last uint64
 	for _, op := range v.Ops {
 		last = max(last, history[op].Return)

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/internal/mark"
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
@@ -40,13 +40,13 @@ func LateRenewal(r *Run) {
 	sentAt := r.Now()
 	rec.Renewals = append(rec.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{
 		SentAt: sentAt, Until: sentAt + int64(client.UnknownFor),
-		Outcome: linearizability.Unknown}})
+		Outcome: observed.Unknown}})
 	renewed := func(ttl int64, err error) {
 		markLateRenewal.HitIf(ttl > 0 && !dropping)
 		if err == nil && ttl == 0 && r.Counts.Leaders == leaders {
 			r.Failf("a lease does not expire while the leader holds its renewal",
 				"lease %x has expired; its renewal reached %s in time, at %s",
-				rec.ID, l.Name, linearizability.FormatTime(sentAt))
+				rec.ID, l.Name, observed.FormatTime(sentAt))
 		}
 	}
 	member := l.Process.Member

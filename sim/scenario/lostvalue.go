@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 	"github.com/detcd/detcd/node/storage/values"
 	"github.com/detcd/detcd/sim/check"
@@ -75,7 +75,7 @@ func LosesValue(r *Run) {
 		var valueErr *store.ValueError
 		if namesKey := errors.As(err, &valueErr) && string(valueErr.Key) == string(lost.Key) && strings.Contains(err.Error(), fmt.Sprintf("%q", lost.Key)); namesKey != step.fails {
 			r.Fail(&cluster.Failure{Invariant: "a lost value costs nothing but itself",
-				Subject: linearizability.Subject{Ops: []int{len(r.Clients.History) - 1}, Clients: []int{c.ID}},
+				Subject: observed.Subject{Ops: []int{len(r.Clients.History) - 1}, Clients: []int{c.ID}},
 				Message: fmt.Sprintf("the value of %q at revision %d is damaged on the only member's disk. The request must fail: %v. Its error: %v", lost.Key, lost.ModRevision, step.fails, err)})
 			return
 		}

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/actor"
 	"github.com/detcd/detcd/sim/check"
@@ -111,7 +111,7 @@ func awaitStableLeader(r *Run) bool {
 }
 
 // request sends a request, and waits for its outcome.
-func (r *Run) request(c *client.Client, m proto.Message, group string) *linearizability.Operation {
+func (r *Run) request(c *client.Client, m proto.Message, group string) *observed.Operation {
 	c.Done = func(bool) {}
 	op := c.Send(m, group)
 	r.Clients.WidenWindows() // with a tiny window a long list would time out
@@ -127,7 +127,7 @@ func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
 		busy := errors.Is(rpctypes.Error(op.Err), rpctypes.ErrTooManyRequests)
 		retry := busy || client.OfIdentity(op.Err) || errors.Is(op.Err, core.ErrNotProposable)
 		if r.Failure != nil || !retry {
-			return op.Outcome == linearizability.Succeeded
+			return op.Outcome == observed.Succeeded
 		}
 		if r.World.Now() > deadline {
 			r.Failf("liveness", "%s has refused a request for %v: %v", c.At, client.ServeWithin, op.Err)

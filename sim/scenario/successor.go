@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/internal/mark"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/datadir"
@@ -38,7 +38,7 @@ type successor struct {
 	*Run
 	rng          *prng.Source
 	first        *Run
-	committedLog *linearizability.CommittedLog // of the first run
+	committedLog *observed.CommittedLog // of the first run
 	// minRevision is the revision that must survive.
 	minRevision int64
 	revisions   offline.Revisions // of the restore

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 )
 
@@ -30,7 +30,7 @@ type journal struct {
 	head atomic.Int64
 
 	mu  sync.Mutex
-	log []linearizability.Applied // Index is the revision
+	log []observed.Applied // Index is the revision
 }
 
 // writer counts its writes in the version of its own key, on which each write is conditional. A
@@ -140,7 +140,7 @@ func (j *journal) write(ctx context.Context, c *client, w *writer) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.log = append(j.log,
-		linearizability.Applied{Index: uint64(revision), PrevRevision: revision - 1,
+		observed.Applied{Index: uint64(revision), PrevRevision: revision - 1,
 			Request: &pb.InternalRaftRequest{Txn: abbreviateValues(proto.CloneOf(w.pending))}})
 	j.head.Store(max(j.head.Load(), revision))
 	w.pending = nil
@@ -174,15 +174,15 @@ func (j *journal) finishWrites() error {
 
 // check replays the writes on the model, which must reproduce each response at its revision. These
 // revisions must be consistent with real time.
-func (j *journal) check() ([]linearizability.Applied, error) {
+func (j *journal) check() ([]observed.Applied, error) {
 	if v := requests.CheckRevisions(j.history.ops); v != nil {
 		return nil, v
 	}
-	slices.SortFunc(j.log, func(a, b linearizability.Applied) int {
+	slices.SortFunc(j.log, func(a, b observed.Applied) int {
 		return cmp.Compare(a.Index, b.Index)
 	})
 	completed := slices.Clone(j.history.ops)
-	slices.SortFunc(completed, func(a, b linearizability.Operation) int {
+	slices.SortFunc(completed, func(a, b observed.Operation) int {
 		return cmp.Compare(revisionOf(a.Response), revisionOf(b.Response))
 	})
 	state, log := model.New(), j.log
@@ -195,7 +195,7 @@ func (j *journal) check() ([]linearizability.Applied, error) {
 			if writeResp, err = state.Apply(log[0].Request); err != nil ||
 				!writeResp.(*pb.TxnResponse).Succeeded || state.Revision() != int64(log[0].Index) {
 				return nil, fmt.Errorf("this write can't have created revision %d (%v): %s",
-					log[0].Index, err, linearizability.FormatMessage(log[0].Request))
+					log[0].Index, err, observed.FormatMessage(log[0].Request))
 			}
 		}
 		want := writeResp
@@ -204,13 +204,13 @@ func (j *journal) check() ([]linearizability.Applied, error) {
 			var err error
 			if want, err = state.Range(r); err != nil {
 				return nil, fmt.Errorf("%s succeeded at revision %d, but should have failed: %w",
-					linearizability.FormatMessage(r), revision, err)
+					observed.FormatMessage(r), revision, err)
 			}
 		}
 		if got, want := withoutHeaders(o.Response), withoutHeaders(want); !proto.Equal(got, want) {
-			v := linearizability.NewViolation("linearizability", nil, "the response at revision %d to %s "+
-				"is wrong", revision, linearizability.FormatMessage(o.Request))
-			v.Differences = linearizability.Differences(got, want)
+			v := observed.NewViolation("linearizability", nil, "the response at revision %d to %s "+
+				"is wrong", revision, observed.FormatMessage(o.Request))
+			v.Differences = observed.Differences(got, want)
 			return nil, v
 		}
 	}

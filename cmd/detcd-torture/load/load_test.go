@@ -22,7 +22,7 @@ import (
 
 	"github.com/detcd/detcd/cmd/detcd-torture/protocol"
 	"github.com/detcd/detcd/internal/testutil/suite"
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
@@ -215,7 +215,7 @@ func TestPhase_StaleReadsHaveNoOrder(t *testing.T) {
 func TestWatchers_FailByEachLie(t *testing.T) {
 	put := &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}
 	request := &pb.InternalRaftRequest{Put: put}
-	log := []linearizability.Applied{ // revision 8 is of some other client
+	log := []observed.Applied{ // revision 8 is of some other client
 		{Index: 7, PrevRevision: 6, Request: request},
 		{Index: 9, PrevRevision: 8, Request: request}}
 	event := func(revision, version int64, value string) *mvccpb.Event {

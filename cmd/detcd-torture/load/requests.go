@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 func prefixEnd(prefix string) []byte { return []byte(clientv3.GetPrefixRangeEnd(prefix)) }
@@ -110,14 +110,14 @@ func (c *client) randomCompare(key, end []byte) []*pb.Compare {
 // history has the journal's completed requests, with abbreviated values.
 type history struct {
 	mu  sync.Mutex
-	ops linearizability.History
+	ops observed.History
 }
 
 // add records a request that was first sent at timestamp call.
 func (h *history) add(w *World, client int, call uint64, request, resp proto.Message) {
 	// The responding process is unknown, so each operation gets its own incarnation.
-	o := linearizability.Operation{Client: client, Call: call, Incarnation: call,
-		Return: w.timestamp(), Outcome: linearizability.Succeeded,
+	o := observed.Operation{Client: client, Call: call, Incarnation: call,
+		Return: w.timestamp(), Outcome: observed.Succeeded,
 		Request: abbreviateValues(proto.Clone(request)), Response: abbreviateValues(resp)}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/watches"
 )
 
@@ -229,17 +229,17 @@ func (s *watchStream) record(received watches.Received) {
 
 // check waits until all final streams are open and caught up. Then it checks every watch against
 // the invariants of package watches.
-func (w *watchers) check(log []linearizability.Applied) (events int, _ error) {
+func (w *watchers) check(log []observed.Applied) (events int, _ error) {
 	head := w.journal.head.Load()
 	// The revisions of other keys, and the times of all changes, are unknown.
-	log = append(slices.Clip(log), linearizability.Applied{PrevRevision: math.MaxInt64})
+	log = append(slices.Clip(log), observed.Applied{PrevRevision: math.MaxInt64})
 	for _, revision := range w.compactions {
-		log = append(log, linearizability.Applied{
+		log = append(log, observed.Applied{
 			Request: &pb.InternalRaftRequest{
 				Compaction: &pb.CompactionRequest{Revision: revision},
 			}})
 	}
-	committed := linearizability.NewCommittedLog(log, func(uint64) (m linearizability.Timestamp) { return m })
+	committed := observed.NewCommittedLog(log, func(uint64) (m observed.Timestamp) { return m })
 	lagErr := Eventually(w.ctx, "all watches catch up", func(context.Context) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()

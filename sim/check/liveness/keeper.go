@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -117,7 +117,7 @@ func (k *keeper) watchEndpoint(step int, sentAt time.Duration, done func(error))
 
 func (k *keeper) handleResult(sentAt time.Duration, err error) {
 	k.problem = fmt.Sprintf("has called LeaseKeepAlive at %s: %v",
-		linearizability.FormatTime(int64(sentAt)), err)
+		observed.FormatTime(int64(sentAt)), err)
 	if err != nil {
 		if skips.RefusedProbe.If(&k.Run.Counts, k.mayRefuse(err)) {
 			k.bound = false

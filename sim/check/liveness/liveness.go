@@ -23,7 +23,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
@@ -346,7 +346,7 @@ func (c *healthyQuorum) checkKeeper() {
 	}
 	k.fail(invariantLease, "%v are healthy, but a client with all endpoints has not renewed its "+
 		"lease of %v since %s; at %s it %s", c.members, keeperTTL,
-		linearizability.FormatTime(int64(k.renewedAt)), k.replica.Name, k.problem)
+		observed.FormatTime(int64(k.renewedAt)), k.replica.Name, k.problem)
 }
 
 func (c *healthyQuorum) isFaulty(s *cluster.Replica) bool {

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/leases"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -101,7 +101,7 @@ func (p *probe) String() string { return "a client of " + p.replica.Name + " " +
 // fail ends the run, with the probe's last failed requests as the subject of the report.
 func (p *probe) fail(promise, format string, args ...any) {
 	p.Run.Fail(&cluster.Failure{Invariant: promise, Message: fmt.Sprintf(format, args...),
-		Subject: linearizability.Subject{Ops: p.problemOps, Clients: []int{p.ID}}})
+		Subject: observed.Subject{Ops: p.problemOps, Clients: []int{p.ID}}})
 }
 
 func (p *probe) stop() {
@@ -154,7 +154,7 @@ func (p *probe) step(what string, next func()) (done func(error)) {
 			return
 		}
 		p.problem = fmt.Sprintf("cannot %s (from %s to %s): %v", what,
-			linearizability.FormatTime(int64(began)), linearizability.FormatTime(p.Run.Now()), err)
+			observed.FormatTime(int64(began)), observed.FormatTime(p.Run.Now()), err)
 		p.problemOps = slices.Clone(p.ops)
 		if !p.check.SkipIf(counts, p.mayRefuse(err), skips.RefusedProbe) {
 			p.failedAt = p.Run.World.Now()
@@ -203,7 +203,7 @@ func (p *probe) renew(done func(error)) {
 	lease, now := p.Lease, p.Run.Now()
 	i := len(lease.Renewals)
 	lease.Renewals = append(lease.Renewals, leases.TTLCall{TimedCall: leases.TimedCall{
-		SentAt: now, Until: leases.Forever, Outcome: linearizability.Unknown}})
+		SentAt: now, Until: leases.Forever, Outcome: observed.Unknown}})
 	p.Calls.Invoke(0, &pb.LeaseKeepAliveRequest{ID: lease.ID}, func(reply client.Reply) {
 		response, _ := reply.Value.(*pb.LeaseKeepAliveResponse)
 		p.Renewed(lease, &lease.Renewals[i], reply, response)

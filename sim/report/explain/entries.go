@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/report/story"
@@ -32,9 +32,9 @@ func formatApplies(e *appliedEntry, na *Reporter, asOf time.Duration) string {
 		}
 		switch {
 		case count > 1:
-			texts = append(texts, fmt.Sprintf("%s %s (%d times)", s.Name, linearizability.FormatTime(int64(last)), count))
+			texts = append(texts, fmt.Sprintf("%s %s (%d times)", s.Name, observed.FormatTime(int64(last)), count))
 		case count == 1:
-			texts = append(texts, s.Name+" "+linearizability.FormatTime(int64(last)))
+			texts = append(texts, s.Name+" "+observed.FormatTime(int64(last)))
 		}
 	}
 	if len(texts) == 0 {

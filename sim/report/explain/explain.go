@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -52,7 +52,7 @@ func (na *Reporter) Report() string {
 	na.writeCalls(&b)
 	fmt.Fprintf(&b, "\n%s\n", setupSummary(&na.Setup, na.Checks.Older != 0))
 	w.writeEntries(&b)
-	fmt.Fprintf(&b, "the members at %s:\n", linearizability.FormatTime(int64(w.end)))
+	fmt.Fprintf(&b, "the members at %s:\n", observed.FormatTime(int64(w.end)))
 	na.writeMembers(&b, w.end)
 	na.writeFaults(&b, w.end)
 	na.writeHealthChanges(&b, w.end)
@@ -89,7 +89,7 @@ func (na *Reporter) writePending(b *strings.Builder) {
 	for _, op := range na.Waiting().Ops {
 		o := &na.History[op]
 		lines = append(lines, fmt.Sprintf("  op %d: client %d waits for %s since %s: %v", op, o.Client,
-			na.NameOf(port.MemberID(o.Member)), linearizability.FormatTime(o.Call), story.Text{Message: o.Request}))
+			na.NameOf(port.MemberID(o.Member)), observed.FormatTime(o.Call), story.Text{Message: o.Request}))
 	}
 	if len(lines) > 0 {
 		fmt.Fprintf(b, "pending requests:\n%s\n", strings.Join(lines, "\n"))

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/effect"
@@ -17,7 +17,7 @@ func (na *Reporter) writeFaults(b *strings.Builder, at time.Duration) {
 	var lines []string
 	peers := map[string][]string{} // by line
 	for _, e := range na.Effects.ActiveAt(at) {
-		line := linearizability.FormatTime(int64(e.Since)) + "  " + na.describeEffect(e)
+		line := observed.FormatTime(int64(e.Since)) + "  " + na.describeEffect(e)
 		if !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}
@@ -79,7 +79,7 @@ func (na *Reporter) writeHealthChanges(b *strings.Builder, at time.Duration) {
 		previous := memberStatus{}.healthText()
 		for _, status := range statuses {
 			if text := status.healthText(); text != previous && status.at <= at {
-				changes = append(changes, text+" at "+linearizability.FormatTime(int64(status.at)))
+				changes = append(changes, text+" at "+observed.FormatTime(int64(status.at)))
 				previous = text
 			}
 		}

@@ -7,8 +7,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/linearizability"
 	"github.com/detcd/detcd/linearizability/model"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -60,7 +60,7 @@ func (na *Reporter) diffState(v *statemachine.View, index uint64) (texts []strin
 	if errGot != nil || errWant != nil {
 		return []string{fmt.Sprintf("it cannot be read: %v, %v", errGot, errWant)}
 	}
-	for _, d := range linearizability.Differences(got.Response(), want) {
+	for _, d := range observed.Differences(got.Response(), want) {
 		texts = append(texts, d.String())
 	}
 	for _, id := range leases {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/linearizability/requests"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/report/story"
@@ -135,7 +135,7 @@ func (na *Reporter) entriesForRevisions(revisions []int64) (entries []uint64) {
 	}
 	t := na.Checks.CommittedLog()
 	for _, revision := range revisions {
-		if position := t.PositionOf(revision); position != linearizability.NoPosition {
+		if position := t.PositionOf(revision); position != observed.NoPosition {
 			entries = append(entries, t.Log()[position].Index)
 		}
 	}
@@ -252,7 +252,7 @@ func (w *window) formatEntry(index uint64, e *appliedEntry) string {
 			origin = fmt.Sprintf(" (through %s)", w.narrator.NameOf(e.Proposer))
 		}
 		texts = append(texts,
-			truncate(linearizability.FormatMessage(request), maxLineLength)+origin)
+			truncate(observed.FormatMessage(request), maxLineLength)+origin)
 	}
 	if others := len(texts) - maxEntries; others > 0 {
 		texts = append(texts[:maxEntries], fmt.Sprintf("%d others", others))

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine/format"
@@ -57,7 +57,7 @@ func (e *Entry) String() string {
 	}
 	var texts []string
 	for _, r := range e.Requests {
-		texts = append(texts, linearizability.FormatMessage(r))
+		texts = append(texts, observed.FormatMessage(r))
 	}
 	return strings.Join(texts, "; ")
 }

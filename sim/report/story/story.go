@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
 )
@@ -35,7 +35,7 @@ type Line struct {
 	Text  string
 	Kind  Kind
 	// Last, if not nil, returns the line's suffix once the committed log is known.
-	Last func(*linearizability.CommittedLog) string
+	Last func(*observed.CommittedLog) string
 }
 
 // New returns a story that is not recording yet. replaceIDs replaces member ids by names.
@@ -52,7 +52,7 @@ func (s *Story) Begin() {
 }
 
 // Finish appends the suffixes from Line.Last.
-func (s *Story) Finish(log func() *linearizability.CommittedLog) {
+func (s *Story) Finish(log func() *observed.CommittedLog) {
 	log = sync.OnceValue(log)
 	for i := range s.Lines {
 		if l := &s.Lines[i]; l.Last != nil {
@@ -149,7 +149,7 @@ func (s *Story) Tail(limit int) string {
 }
 
 func (l *Line) String() string {
-	return fmt.Sprintf("%10s  %s", linearizability.FormatTime(int64(l.At)), l.Text)
+	return fmt.Sprintf("%10s  %s", observed.FormatTime(int64(l.At)), l.Text)
 }
 
 // WriteAll writes all lines, with their event numbers as in a trace.

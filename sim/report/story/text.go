@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/detcd/detcd/linearizability"
+	"github.com/detcd/detcd/linearizability/observed"
 )
 
 // MessageText describes a Raft message, or returns "" for an uninformative one. The text is part
@@ -88,4 +88,4 @@ func Brief(d time.Duration) string {
 // Text lazily formats a request or response as one short line.
 type Text struct{ Message proto.Message }
 
-func (t Text) String() string { return linearizability.FormatMessage(t.Message) }
+func (t Text) String() string { return observed.FormatMessage(t.Message) }

@@ -1,4 +1,4 @@
-package linearizability
+package observed
 
 import (
 	"bytes"
@@ -306,13 +306,14 @@ func FormatKey(k []byte) string {
 	if len(k) == 0 {
 		return `""`
 	}
-	return formatBytes(k, maxKeyBytes)
+	return FormatBytes(k, maxKeyBytes)
 }
 
 // FormatValue formats a value, truncated if long.
-func FormatValue(v []byte) string { return formatBytes(v, maxValueBytes) }
+func FormatValue(v []byte) string { return FormatBytes(v, maxValueBytes) }
 
-func formatBytes(v []byte, limit int) string {
+// FormatBytes formats up to limit bytes, quoted unless they are printable ASCII.
+func FormatBytes(v []byte, limit int) string {
 	prefix := v[:min(len(v), limit)]
 	text := string(prefix)
 	if bytes.ContainsFunc(prefix, func(c rune) bool { return c > unicode.MaxASCII || !unicode.IsPrint(c) }) {

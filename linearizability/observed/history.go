@@ -1,22 +1,11 @@
-// Package linearizability checks that an etcd-compatible cluster keeps its guarantees.
-//
-// # For your programs
-//
-// A [Recorder] records your clients' calls and watches. [Recording.Check] judges them by the
-// responses alone, and gives a [Result] with one of three values of [Verdict]. [Recording.Save] and
-// [Load] share the files of `detcdctl check linearizability`. Only these types, with their
-// constructors, methods and constants, stay compatible between releases.
-//
-// # For detcd's simulator
-//
-// The rest records the committed log of a run and the clients' observations. The subpackages check
-// that the two agree.
+// Package observed has the records of a simulated run: its committed log, what its clients
+// observed, and the violations that checkers report. Its sibling packages check that the log and
+// the observations agree.
 //
 // CommittedLog is the replayed committed log. History is the clients' operation history. Watches,
 // leases, locks and elections have their own records, in the packages that check them. Package
 // model defines the semantics of requests.
 //
-//	search     porcupine's model and search, which need no log
 //	requests   reads and writes: linearizability, revisions
 //	watches    watches
 //	leases     leases expire neither early nor late
@@ -32,7 +21,7 @@
 //
 // Concurrency: checkers are not safe for concurrent use. Only porcupine starts goroutines, and it
 // ends them.
-package linearizability
+package observed
 
 import (
 	"bytes"

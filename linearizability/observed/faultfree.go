@@ -1,4 +1,4 @@
-package linearizability
+package observed
 
 // FaultFreePeriod is a fault-free period with one leader that all members know. In it, requests and
 // pending work complete in bounded time. Times are true times, in nanoseconds.

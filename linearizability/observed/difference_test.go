@@ -1,4 +1,4 @@
-package linearizability_test
+package observed_test
 
 import (
 	"fmt"

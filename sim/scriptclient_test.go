@@ -137,12 +137,9 @@ func (c command) sendQuietly(r proto.Message, done func(op int)) {
 		with.Retries = false
 		c.script.clients = append(c.script.clients, with)
 	}
-	op, group := 0, "s" // the group of all keys of scripts
+	op := 0
 	with.Done = func(bool) { done(op) }
-	if c.name == "user" {
-		group = "" // of no key
-	}
-	op = with.Send(r, group)
+	op = with.Send(r)
 }
 
 // outcome says what came of a request.

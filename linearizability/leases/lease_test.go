@@ -5,9 +5,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	. "github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/leases"
 	. "github.com/detcd/detcd/linearizability/logtest"
+	. "github.com/detcd/detcd/linearizability/observed"
 )
 
 // act lasts from one tenth of a second to another.

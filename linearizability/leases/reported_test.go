@@ -5,9 +5,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	. "github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/leases"
 	. "github.com/detcd/detcd/linearizability/logtest"
+	. "github.com/detcd/detcd/linearizability/observed"
 )
 
 // Lease 7 holds k from 4.1 s on, and l from 4.2 s on, when there is lease 8 as well; k goes over to that at 4.4 s. There are ten stamps in a tenth.

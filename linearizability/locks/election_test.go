@@ -7,9 +7,9 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	. "github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/locks"
 	. "github.com/detcd/detcd/linearizability/logtest"
+	. "github.com/detcd/detcd/linearizability/observed"
 )
 
 // electionLog has one leader from 1 s on, who proclaims at 3 s and resigns at 5 s; the second, waiting from 2 s on, leads then, until 7 s;

@@ -5,7 +5,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 
 	"github.com/detcd/detcd/linearizability/leases"
 	. "github.com/detcd/detcd/linearizability/locks"

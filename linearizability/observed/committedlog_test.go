@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 )
 
 // A client knows only its own writes. Those of others are gaps between their revisions.

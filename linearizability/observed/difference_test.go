@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 )
 
 func TestDifferences_AreTheFieldsThatDiffer(t *testing.T) {

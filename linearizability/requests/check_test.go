@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 
 	"github.com/detcd/detcd/linearizability/model"
 	. "github.com/detcd/detcd/linearizability/requests"

@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	. "github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/logtest"
+	. "github.com/detcd/detcd/linearizability/observed"
 	. "github.com/detcd/detcd/linearizability/requests"
 )
 

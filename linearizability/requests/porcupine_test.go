@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 
 	"github.com/detcd/detcd/linearizability/model"
 	. "github.com/detcd/detcd/linearizability/requests"

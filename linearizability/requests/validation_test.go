@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 	. "github.com/detcd/detcd/linearizability/requests"
 )
 

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	. "github.com/detcd/detcd/linearizability"
+	. "github.com/detcd/detcd/linearizability/observed"
 	. "github.com/detcd/detcd/linearizability/requests"
 )
 

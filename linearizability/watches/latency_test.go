@@ -3,8 +3,8 @@ package watches_test
 import (
 	"testing"
 
-	. "github.com/detcd/detcd/linearizability"
 	. "github.com/detcd/detcd/linearizability/logtest"
+	. "github.com/detcd/detcd/linearizability/observed"
 	. "github.com/detcd/detcd/linearizability/watches"
 )
 

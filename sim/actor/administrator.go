@@ -121,7 +121,7 @@ func (a *administrator) send(m proto.Message, done func(certain bool)) {
 		done(ok || o.Outcome == observed.Rejected && o.Index > 0 &&
 			!client.OfIdentity(o.Err))
 	}
-	op = a.Send(m, "")
+	op = a.Send(m)
 }
 
 // recordPassword shares a new password with all clients.
@@ -173,7 +173,7 @@ func (a *administrator) act() {
 	}
 	if nonRoot := a.nonRoot; len(steps) > 0 && nonRoot.Op < 0 && a.Rand.Permille(400) {
 		nonRoot.SwitchEndpoint()
-		nonRoot.Send(proto.Clone(steps[a.Rand.Intn(len(steps))]), "")
+		nonRoot.Send(proto.Clone(steps[a.Rand.Intn(len(steps))]))
 	}
 	a.runSteps(steps, a.scheduleNext)
 }

@@ -54,14 +54,14 @@ func (b *batchCompactor) sendBatch() {
 	for _, c := range b.clients[:puts] {
 		c.At = member
 		put := c.Workload.Put()
-		call := c.Ask(put.Message, put.Group)
-		c.ApplyPlan(call, put.Message, put.Group)
+		call := c.Ask(put)
+		c.ApplyPlan(call, put)
 		calls = append(calls, call)
 	}
 	last := b.clients[puts]
 	last.At = member
 	guess, ahead := &pb.CompactionRequest{Revision: 1}, b.rng.Between(1, int64(puts))
-	calls = append(calls, last.Ask(guess, ""))
+	calls = append(calls, last.Ask(guess))
 	b.pending = len(calls)
 	first := calls[0]
 	first.LostThere = false // all travel with the first; responses may still be lost

@@ -45,7 +45,7 @@ func (p *batchedPutPair) put() {
 	p.impatient.At = p.patient.At
 	prepare := func(c *client.Client) *client.Call {
 		p.puts++
-		return c.Ask(&pb.PutRequest{Key: []byte("a/twins"), Value: fmt.Appendf(nil, "twins %d", p.puts)}, "a")
+		return c.Ask(&pb.PutRequest{Key: []byte("a/twins"), Value: fmt.Appendf(nil, "twins %d", p.puts)})
 	}
 	impatient, patient := prepare(p.impatient), prepare(p.patient)
 	r.World.After(patient.There+p.impatient.Rand.Duration(0, 20*time.Millisecond), world.Client, impatient.Cancel)

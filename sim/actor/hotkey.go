@@ -21,7 +21,6 @@ type hotKeyPair struct {
 }
 
 const (
-	hotKeyGroup = "z"
 	// maxHotKeyWrites bounds the puts per request of the reader, to keep the history short.
 	maxHotKeyWrites = 12
 )
@@ -45,7 +44,7 @@ func (p *hotKeyPair) scheduleNext() {
 		default:
 			p.readerPending = true
 			p.reader.Done = func(bool) { p.readerPending = false }
-			p.reader.Send(p.nextRequest(), hotKeyGroup)
+			p.reader.Send(p.nextRequest())
 			p.write(maxHotKeyWrites)
 		}
 	})
@@ -56,7 +55,7 @@ func (p *hotKeyPair) write(remaining int) {
 	if r := p.writer.Run; remaining > 0 && p.readerPending && !r.Ended() {
 		p.lastValue = p.nextValue()
 		p.writer.Done = func(bool) { p.write(remaining - 1) }
-		p.writer.Send(&pb.PutRequest{Key: hotKey, Value: p.lastValue}, hotKeyGroup)
+		p.writer.Send(&pb.PutRequest{Key: hotKey, Value: p.lastValue})
 	} else if p.readerPending {
 		p.reader.Done = func(bool) { p.scheduleNext() }
 	} else {

@@ -44,12 +44,12 @@ func (i *inspector) scheduleNext() {
 			i.scheduleNext()
 		case i.Rand.Permille(80):
 			i.Send(&pb.PutRequest{Key: []byte(oneOf(i.Rand, inspectedKeys...)),
-				Value: fmt.Appendf(nil, "at %d", r.Now())}, "z")
+				Value: fmt.Appendf(nil, "at %d", r.Now())})
 		default:
 			if i.Rand.Permille(150) {
 				i.SwitchEndpoint()
 			}
-			i.Send(i.nextRequest(), "")
+			i.Send(i.nextRequest())
 		}
 	})
 }
@@ -87,7 +87,7 @@ func (i *inspector) drawKey() []byte {
 		return []byte(oneOf(i.Rand, oneOf(i.Rand, inspectedKeys...),
 			oneOf(i.Rand, sharedLeaseKeys...)))
 	}
-	return i.Workload.Put().Message.(*pb.PutRequest).GetKey()
+	return i.Workload.Put().GetKey()
 }
 
 // drawPrefix draws a key prefix, which is often empty and sometimes ends in 0xff.

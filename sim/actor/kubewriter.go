@@ -19,8 +19,7 @@ import (
 // previous compaction.
 type kubeWriter struct {
 	*client.Client
-	group string
-	key   []byte
+	key []byte
 	// revision is the object's last known mod revision, or 0 if it does not exist.
 	revision       int64
 	size           int // of its value
@@ -35,7 +34,7 @@ const kubeWriterBurst = 25
 
 // addKubeWriter adds one, for runs with a tight quota.
 func addKubeWriter(a *Actors) *kubeWriter {
-	k := &kubeWriter{Client: a.Add(), group: "z", key: []byte("z/node")}
+	k := &kubeWriter{Client: a.Add(), key: []byte("z/node")}
 	k.scheduleNext()
 	return k
 }
@@ -88,7 +87,7 @@ func (k *kubeWriter) compact() {
 	k.Done = func(bool) { k.scheduleNext() }
 	to := max(1, k.nextCompaction)
 	k.nextCompaction = k.Seen
-	k.Send(&pb.CompactionRequest{Revision: to}, "")
+	k.Send(&pb.CompactionRequest{Revision: to})
 }
 
 // putOp returns a put with a unique value.
@@ -115,7 +114,7 @@ func (k *kubeWriter) write(op *pb.RequestOp, done func(ok bool)) {
 		k.updateRevision(k.Run.History[opIndex].Response)
 		done(k.Run.History[opIndex].Response.(*pb.TxnResponse).GetSucceeded())
 	}
-	opIndex = k.Send(&pb.TxnRequest{Compare: []*pb.Compare{unchanged}, Success: []*pb.RequestOp{op}, Failure: []*pb.RequestOp{read}}, k.group)
+	opIndex = k.Send(&pb.TxnRequest{Compare: []*pb.Compare{unchanged}, Success: []*pb.RequestOp{op}, Failure: []*pb.RequestOp{read}})
 }
 
 // updateRevision takes the object's revision from a response.

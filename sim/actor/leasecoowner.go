@@ -100,5 +100,5 @@ func (o *leaseCoOwner) put(lease int64) {
 	if c.Permille(500) {
 		m = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}}
 	}
-	o.Ask("a", m, func(int, bool) { o.start() })
+	o.Ask(m, func(int, bool) { o.start() })
 }

@@ -72,7 +72,7 @@ func (h *leaseHolder) attachKeys(remaining int) {
 			if h.Rand.Permille(150) {
 				put.Lease = 0 // detach the key
 			}
-			h.Ask(leaseGroup, put, func(int, bool) { h.attachKeys(remaining - 1) })
+			h.Ask(put, func(int, bool) { h.attachKeys(remaining - 1) })
 		case h.Gone || h.Run.Ended() || h.Rand.Permille(600):
 			// Keep the lease for a while, and then let it expire.
 			h.Run.Pause(h.Rand.Duration(0, 20*time.Second), func() {

@@ -81,7 +81,7 @@ func (l *locker) hold(rec *locks.Record, writes int) {
 	r.World.After(wait, world.Client, func() {
 		if writes > 0 {
 			l.valueCount++
-			l.Ask(client.LockGroup, l.fencedWrite(rec.Key), func(_ int, ok bool) {
+			l.Ask(l.fencedWrite(rec.Key), func(_ int, ok bool) {
 				if !ok {
 					// The write may still be in flight. A new lease has a different lock key.
 					l.endSession()

@@ -45,15 +45,10 @@ func (p *permissionProber) scheduleNext() {
 			}
 			if p.innerRNG.Permille(600) {
 				inner := p.Workload.Inner(workload.Known{Revision: p.Seen, Compacted: r.Compacted})
-				p.Send(inner.Message, inner.Group)
+				p.Send(inner)
 				return
 			}
-			m := p.nextRequest()
-			group := probedGroup
-			if _, noKeys := m.(*pb.CompactionRequest); noKeys {
-				group = ""
-			}
-			p.Send(m, group)
+			p.Send(p.nextRequest())
 		}
 	})
 }

@@ -69,7 +69,7 @@ func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
 			return
 		}
 		o.chooseMember()
-		o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_GET}, "", func(resp proto.Message) {
+		o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_GET}, func(resp proto.Message) {
 			alarms := resp.(*pb.AlarmResponse).GetAlarms()
 			if len(alarms) == 0 {
 				o.scheduleAlarmCheck(5 * time.Second)
@@ -90,7 +90,7 @@ func (o *quotaOperator) scheduleAlarmCheck(maxDelay time.Duration) {
 }
 
 // try sends a request. On failure the operator starts over with an alarm check.
-func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.Message)) {
+func (o *quotaOperator) try(m proto.Message, done func(resp proto.Message)) {
 	var op int
 	o.Done = func(ok bool) {
 		result := &o.Run.History[op]
@@ -104,7 +104,7 @@ func (o *quotaOperator) try(m proto.Message, group string, done func(resp proto.
 		}
 		o.scheduleAlarmCheck(time.Second)
 	}
-	op = o.Send(m, group)
+	op = o.Send(m)
 }
 
 // maybeRaiseCorruptAlarm sometimes raises a cluster-wide CORRUPT alarm during a NOSPACE alarm, and
@@ -113,7 +113,7 @@ func (o *quotaOperator) maybeRaiseCorruptAlarm(alarms []*pb.AlarmMember) bool {
 	if !o.Run.Setup.CorruptAlarms || o.Run.Healed || slices.ContainsFunc(alarms, isCorrupt) || !o.Rand.Permille(700) {
 		return false
 	}
-	o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}, "", func(proto.Message) {
+	o.try(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT}, func(proto.Message) {
 		o.Run.Counts.CorruptAlarms++
 		o.scheduleAlarmCheck(time.Second)
 	})
@@ -124,29 +124,29 @@ func isCorrupt(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_COR
 
 // recoverySteps returns the requests that free space and then clear the alarms. A CORRUPT alarm
 // blocks writes, so it is cleared first. runSteps sets the compaction's revision.
-func (o *quotaOperator) recoverySteps(alarms []*pb.AlarmMember) (steps []workload.Request) {
+func (o *quotaOperator) recoverySteps(alarms []*pb.AlarmMember) (steps []proto.Message) {
 	deactivate := func(match func(*pb.AlarmMember) bool) {
 		for _, a := range alarms {
 			if match(a) {
-				steps = append(steps, workload.Request{Message: &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()}})
+				steps = append(steps, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.GetMemberID(), Alarm: a.GetAlarm()})
 			}
 		}
 	}
 	deactivate(isCorrupt)
-	steps = append(append(steps, workload.Clearance(&o.Run.Setup.Mix)...), workload.Request{Message: &pb.CompactionRequest{Physical: true}})
+	steps = append(append(steps, workload.Clearance(&o.Run.Setup.Mix)...), &pb.CompactionRequest{Physical: true})
 	deactivate(func(a *pb.AlarmMember) bool { return !isCorrupt(a) && !clearsAutomatically(o.Run.Cluster, a) })
 	return steps
 }
 
-func (o *quotaOperator) runSteps(steps []workload.Request) {
+func (o *quotaOperator) runSteps(steps []proto.Message) {
 	if len(steps) == 0 || o.Run.Quiet && !o.actors.HasQuotaOperator {
 		o.scheduleAlarmCheck(time.Second)
 		return
 	}
-	if c, ok := steps[0].Message.(*pb.CompactionRequest); ok && c.Revision == 0 {
+	if c, ok := steps[0].(*pb.CompactionRequest); ok && c.Revision == 0 {
 		c.Revision = o.Seen
 	}
-	o.try(steps[0].Message, steps[0].Group, func(proto.Message) {
+	o.try(steps[0], func(proto.Message) {
 		if !o.actors.shouldRepeat() {
 			steps = steps[1:]
 		}

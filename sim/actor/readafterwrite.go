@@ -60,6 +60,6 @@ func (w *readAfterWrite) onAnswer(op int) {
 func (w *readAfterWrite) read(c *client.Client, put *pb.PutRequest, op int) {
 	if r := w.actors; c.Op < 0 && !r.Quiet && !r.HistoryFull() {
 		c.At = w.member
-		c.Send(&pb.RangeRequest{Key: put.GetKey()}, r.Groups[op])
+		c.Send(&pb.RangeRequest{Key: put.GetKey()})
 	}
 }

@@ -59,15 +59,14 @@ func (s *slowCompactor) act() {
 	case r.Quiet || r.Now() < r.QuietUntil || !bursting && !c.Permille(25):
 		s.scheduleNext()
 	case bursting && c.Permille(150):
-		s.Send(drawNoOpAlarmRequest(c, oneOf(c, alarms...)), "")
+		s.Send(drawNoOpAlarmRequest(c, oneOf(c, alarms...)))
 	case bursting && c.Permille(600), r.Setup.Mix.Alarms && len(alarms) == 0 && !s.hasKey:
 		s.hasKey = !bursting
-		s.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())},
-			"z")
+		s.Send(&pb.PutRequest{Key: []byte("z/laggard"), Value: fmt.Appendf(nil, "%-900d", r.Now())})
 	default:
 		// Clients do not see auto-compactions, so some steps are long.
 		step := oneOf(c, 0, 1, 1, 1, 2, 3, c.Between(0, max(0, r.NewestSeenRevision()-r.Compacted)))
-		s.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)}, "")
+		s.Send(&pb.CompactionRequest{Revision: r.Compacted + step, Physical: c.Permille(500)})
 	}
 }
 

@@ -28,11 +28,11 @@ func (c *tombstoneCompactor) scheduleNext() {
 		}
 		c.SwitchEndpoint()
 		put := c.Workload.Put()
-		deletion := &pb.DeleteRangeRequest{Key: put.Message.(*pb.PutRequest).GetKey()}
-		c.try(put.Message, put.Group, func(proto.Message) {
-			c.try(deletion, put.Group, func(resp proto.Message) {
+		deletion := &pb.DeleteRangeRequest{Key: put.GetKey()}
+		c.try(put, func(proto.Message) {
+			c.try(deletion, func(resp proto.Message) {
 				revision := client.HeaderOf(resp).GetRevision()
-				c.try(&pb.CompactionRequest{Revision: revision}, "", func(proto.Message) {
+				c.try(&pb.CompactionRequest{Revision: revision}, func(proto.Message) {
 					c.watchFrom(revision)
 					c.scheduleNext()
 				})
@@ -42,7 +42,7 @@ func (c *tombstoneCompactor) scheduleNext() {
 }
 
 // try sends a request, and starts over on failure.
-func (c *tombstoneCompactor) try(m proto.Message, group string, done func(resp proto.Message)) {
+func (c *tombstoneCompactor) try(m proto.Message, done func(resp proto.Message)) {
 	var op int
 	c.Done = func(ok bool) {
 		if !ok {
@@ -51,7 +51,7 @@ func (c *tombstoneCompactor) try(m proto.Message, group string, done func(resp p
 		}
 		done(c.Run.History[op].Response)
 	}
-	op = c.Send(m, group)
+	op = c.Send(m)
 }
 
 // watchFrom makes all connected watchers watch all keys from a revision.

@@ -45,7 +45,7 @@ type Client struct {
 	Workload     *workload.Generator
 	Op           int   // history index of the request in flight; -1: none
 	Seen         int64 // the newest revision in a response
-	lastRequest  workload.Request
+	lastRequest  proto.Message
 	Done         func(ok bool) // called after each request; nil: the client continues by itself
 	Audits       uint64        // counts a scenario's puts, to make their values unique
 	// requiresLeader makes a member without a leader refuse the client's requests.
@@ -110,9 +110,9 @@ func (c *Client) sendNext() {
 	c.maybeMoveToLearner()
 	c.lastRequest = c.Workload.Next(workload.Known{Revision: c.Seen, Compacted: r.Compacted})
 	c.firstAttempt = true
-	op := c.Send(c.lastRequest.Message, c.lastRequest.Group)
+	op := c.Send(c.lastRequest)
 	c.firstAttempt = false
-	if put, ok := c.lastRequest.Message.(*pb.PutRequest); ok && r.OnPut != nil {
+	if put, ok := c.lastRequest.(*pb.PutRequest); ok && r.OnPut != nil {
 		r.OnPut(c, op, put)
 	}
 }
@@ -127,22 +127,21 @@ func (c *Client) maybeMoveToLearner() {
 }
 
 // Send sends a request to the client's member, and returns its index in the history.
-func (c *Client) Send(msg proto.Message, group string) int {
-	rpc := c.Ask(msg, group)
-	c.ApplyPlan(rpc, msg, group)
+func (c *Client) Send(msg proto.Message) int {
+	rpc := c.Ask(msg)
+	c.ApplyPlan(rpc, msg)
 	rpc.Dispatch()
 	return c.Op
 }
 
 // Ask records a request in the history, and returns its call without sending it.
-func (c *Client) Ask(msg proto.Message, group string) *Call {
+func (c *Client) Ask(msg proto.Message) *Call {
 	r := c.Run
 	c.Op = len(r.History)
 	op, s := c.Op, c.At
 	cred := c.Who.Show()
 	r.History = append(r.History, observed.Operation{Client: c.ID, Caller: cred.caller, Call: r.Stamp(), Return: observed.Never,
 		Request: unwrapRequest(msg), Outcome: observed.Unknown, Member: uint64(s.Peer.ID)})
-	r.Groups = append(r.Groups, group)
 	r.Methods = append(r.Methods, methodPath(msg))
 	if !c.isLoad && !isInspectRequest(msg) {
 		r.sent++
@@ -289,7 +288,7 @@ func (c *Client) retryAfterRestart(needLeader bool) {
 		case process == nil && !c.At.Absent, process != nil && singleMember && needLeader && process.Role != core.Leader:
 			wait()
 		default:
-			c.Send(proto.Clone(c.lastRequest.Message), c.lastRequest.Group)
+			c.Send(proto.Clone(c.lastRequest))
 		}
 	}
 	wait()
@@ -315,7 +314,7 @@ func (c *Client) finishOp(op int, ok bool) {
 		c.SwitchEndpoint()
 		if c.Rand.Permille(400) && !r.Quiet && !r.HistoryFull() {
 			// Retry elsewhere, as client libraries do. The retry is a separate operation.
-			c.Send(proto.Clone(c.lastRequest.Message), c.lastRequest.Group)
+			c.Send(proto.Clone(c.lastRequest))
 			return
 		}
 	}

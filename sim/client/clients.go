@@ -102,8 +102,8 @@ type records struct {
 	// sent and succeeded count the requests that use up Setup.MaxOps: all but detcd's own calls
 	// and the load.
 	sent, succeeded int
-	// Groups and Methods have the key group and the gRPC method of each operation in the history.
-	Groups, Methods []string
+	// Methods has the gRPC method of each operation in the history.
+	Methods []string
 
 	Watches    []*watches.Record
 	Leases     []*leases.Record

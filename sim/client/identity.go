@@ -115,7 +115,7 @@ func (cl *Clients) LogIn(c *Client) bool {
 		return true
 	}
 	loggedIn := false
-	send := func() { c.Send(&pb.RangeRequest{Key: []byte(AuditKey)}, "a") }
+	send := func() { c.Send(&pb.RangeRequest{Key: []byte(AuditKey)}) }
 	c.Done = func(ok bool) {
 		if loggedIn = ok; !ok {
 			cl.World.After(200*time.Millisecond, world.Client, send)
@@ -195,7 +195,7 @@ func (i *identity) login() {
 		}
 		i.loginPending = false
 	}
-	op = c.Send(req, "")
+	op = c.Send(req)
 }
 
 // fakeSecrets is a deterministic and instant call.Secrets.

@@ -84,7 +84,7 @@ func (l *load) send(c *Client) {
 			l.created[group] = max(l.created[group], creates)
 		}
 	}
-	c.Send(request, fmt.Sprint("L", group))
+	c.Send(request)
 }
 
 // nextRequest draws a request. Transactions first fill a group's keys; creates is the resulting

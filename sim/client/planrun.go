@@ -46,7 +46,7 @@ func (c *Client) sendPlanned(e *plan.Event) {
 			return
 		}
 	}
-	op := c.Send(request, e.Value("group"))
+	op := c.Send(request)
 	if put, ok := e.Request.(*pb.PutRequest); ok && r.OnPut != nil && e.Value("echo") == plan.Yes {
 		r.OnPut(c, op, put)
 	}
@@ -62,7 +62,7 @@ func (c *Client) sendNextPlanned() {
 }
 
 // ApplyPlan applies the plan to a client's call, or records the call in the plan.
-func (c *Client) ApplyPlan(call *Call, msg proto.Message, group string) {
+func (c *Client) ApplyPlan(call *Call, msg proto.Message) {
 	r := c.Run
 	if c.followsPlan() {
 		if event := c.Planned; event != nil {
@@ -78,9 +78,6 @@ func (c *Client) ApplyPlan(call *Call, msg proto.Message, group string) {
 		return
 	}
 	event := call.planEvent(strconv.Itoa(c.ID), msg)
-	if group != "" {
-		event.Choose("group", group)
-	}
 	if _, put := msg.(*pb.PutRequest); put && c.firstAttempt && r.OnPut != nil {
 		event.Choose("echo", plan.Yes) // other clients may read the key back
 	}

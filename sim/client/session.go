@@ -38,10 +38,10 @@ func (cl *Clients) AddSession(name string, id int) *Session {
 }
 
 // Ask sends a request that is recorded in the history, and calls done with its index there.
-func (s *Session) Ask(group string, r proto.Message, done func(op int, ok bool)) {
+func (s *Session) Ask(r proto.Message, done func(op int, ok bool)) {
 	op := -1
 	s.Client.Done = func(ok bool) { done(op, ok) }
-	op = s.Client.Send(r, group)
+	op = s.Client.Send(r)
 }
 
 // Open grants a random lease, and starts to keep it alive.
@@ -66,7 +66,7 @@ func (s *Session) Grant(request *pb.LeaseGrantRequest, done func(ok bool)) {
 	s.Run.Leases = append(s.Run.Leases, rec)
 	s.Gone = false
 	s.Keeping = false
-	s.Ask("", request, func(op int, ok bool) {
+	s.Ask(request, func(op int, ok bool) {
 		o := &s.Run.History[op]
 		if ok {
 			resp := o.Response.(*pb.LeaseGrantResponse)
@@ -207,7 +207,7 @@ func (s *Session) Revoke(done func()) {
 	rec := s.Lease
 	index := len(rec.Revokes)
 	rec.Revokes = append(rec.Revokes, leases.TimedCall{SentAt: s.Run.Now(), Until: leases.Forever, Outcome: observed.Unknown})
-	s.Ask("", &pb.LeaseRevokeRequest{ID: rec.ID}, func(op int, ok bool) {
+	s.Ask(&pb.LeaseRevokeRequest{ID: rec.ID}, func(op int, ok bool) {
 		act, o := &rec.Revokes[index], &s.Run.History[op]
 		switch {
 		case ok:

@@ -66,7 +66,7 @@ func (c *leaderChurn) sendLeaseRequests(f *injection) {
 	switch {
 	case session.Client.Op >= 0 || c.clients.HistoryFull():
 	case f.unnamedRNG().Permille(200):
-		session.Ask("", &pb.CompactionRequest{Revision: max(1, session.Seen-f.unnamedRNG().Between(0, 5))}, func(int, bool) {})
+		session.Ask(&pb.CompactionRequest{Revision: max(1, session.Seen-f.unnamedRNG().Between(0, 5))}, func(int, bool) {})
 	case session.Keeping && f.unnamedRNG().Permille(600):
 		session.Revoke(func() {})
 	default:

@@ -134,7 +134,7 @@ func (r *staleResponses) sendRequestsWhenReady(s *cluster.Replica, until time.Du
 			if lease := r.newestLease(); lease != nil {
 				c.TimeToLiveOf(lease, false)
 			}
-			c.Ask("a", &pb.RangeRequest{Key: []byte(client.AuditKey)}, func(int, bool) {
+			c.Ask(&pb.RangeRequest{Key: []byte(client.AuditKey)}, func(int, bool) {
 				r.After(r.Setup.Node.TickInterval, done)
 			})
 		}

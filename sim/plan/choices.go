@@ -15,7 +15,7 @@ const RestName = "chance"
 // that are durations.
 var (
 	clientTimes = []string{"there", "back", "for"}
-	clientWords = append([]string{"who", "at", "lost-there", "lost-back", "group", "echo", "behind",
+	clientWords = append([]string{"who", "at", "lost-there", "lost-back", "echo", "behind",
 		"held", "former", "watch", "opened", "packs", "member", "added", RestName}, clientTimes...)
 )
 

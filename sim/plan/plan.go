@@ -30,7 +30,7 @@ const Invariant = "a plan can be followed"
 //	# m1 loses power right after a put.
 //	set Members 3
 //	with calm
-//	2s client who=0 at=m1 group=a PutRequest key:"a/01" value:"1"
+//	2s client who=0 at=m1 PutRequest key:"a/01" value:"1"
 //	2.004s crash who=m1 power
 //
 // A `set` line assigns a field of Setup. A `with` line enables a part of the run (sim.Part): a kind

@@ -117,7 +117,7 @@ func (s *Session) prepareCall(conn client.Connection, request proto.Message) (ca
 		return conn.Prepare(maxDuration, request, func(client.Reply) {}), ""
 	}
 	c := &client.Client{Connection: conn, Done: func(bool) {}}
-	return c.Ask(request, ""), "checked"
+	return c.Ask(request), "checked"
 }
 
 // toAnswer converts any reply to a client.Answer.

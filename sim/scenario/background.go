@@ -37,11 +37,11 @@ func BackgroundWork(r *Run) {
 	for _, s := range r.Present() {
 		scrubs[s] = s.Host.JobsDone(scrubLane)
 	}
-	r.persist(c, &pb.LeaseGrantRequest{TTL: 1, ID: backgroundLease}, "")
+	r.persist(c, &pb.LeaseGrantRequest{TTL: 1, ID: backgroundLease})
 	writeUntilSnapshotIsDue(r, c)
 	awaitAutoCompaction(r, c.Seen)
 	revision := c.Seen
-	if !r.persist(c, &pb.CompactionRequest{Revision: revision}, "") {
+	if !r.persist(c, &pb.CompactionRequest{Revision: revision}) {
 		revision = -1 // an auto-compaction was faster
 	}
 
@@ -85,7 +85,7 @@ func writeUntilSnapshotIsDue(r *Run, c *client.Client) {
 	}
 	for i := range entries {
 		value := fmt.Appendf(nil, "background %d.%d%60s", c.ID, i, "")
-		few = r.persist(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: value}, "a") && few
+		few = r.persist(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: value}) && few
 	}
 	// A follower that lags would otherwise take its snapshot before these entries.
 	last := r.Checks.Next - 1

@@ -89,7 +89,7 @@ func BackupUploads(r *Run) {
 // putAuditKey puts a key, and waits for the response.
 func putAuditKey(r *Run) {
 	r.request(r.Clients.Add(),
-		&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("ship")}, "a")
+		&pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("ship")})
 }
 
 // checkIdleUploads checks a cluster that has uploaded this many objects while idle.

@@ -37,7 +37,7 @@ func Failover(r *Run) {
 	}
 	acknowledged := false
 	write := func() { // a delete, as the quota may be exhausted
-		c.Send(&pb.DeleteRangeRequest{Key: []byte("a/failover")}, "a")
+		c.Send(&pb.DeleteRangeRequest{Key: []byte("a/failover")})
 	}
 	c.Done = func(ok bool) {
 		if acknowledged = ok; !ok { // for example if the client requires a leader

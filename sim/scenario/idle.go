@@ -65,10 +65,10 @@ func compactAll(r *Run, deleteKeys bool) {
 	c := r.Clients.Add()
 	if deleteKeys {
 		for _, step := range workload.Clearance(&r.Setup.Mix) {
-			r.request(c, step.Message, step.Group)
+			r.request(c, step)
 		}
 	}
-	r.request(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("the last one")}, "a")
-	r.request(c, &pb.CompactionRequest{Revision: c.Seen}, "")
+	r.request(c, &pb.PutRequest{Key: []byte(client.AuditKey), Value: []byte("the last one")})
+	r.request(c, &pb.CompactionRequest{Revision: c.Seen})
 	r.AwaitConvergence()
 }

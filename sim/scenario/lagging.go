@@ -136,11 +136,11 @@ func (l *lagRound) startWriter(c *client.Client) {
 		l.run.World.After(pause, world.Client, func() {
 			c.Audits++
 			if c.Audits%20 == 0 && c.Seen > 10 {
-				c.Send(&pb.CompactionRequest{Revision: c.Seen - 10}, "")
+				c.Send(&pb.CompactionRequest{Revision: c.Seen - 10})
 				return
 			}
 			copy(value, fmt.Sprintf("lag %d.%d ", c.ID, c.Audits))
-			c.Send(&pb.PutRequest{Key: key, Value: append([]byte(nil), value...)}, "f")
+			c.Send(&pb.PutRequest{Key: key, Value: append([]byte(nil), value...)})
 		})
 	}
 	c.Done(true)

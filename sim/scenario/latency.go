@@ -80,7 +80,7 @@ func (t *stopwatch) timeRequests() {
 		c.Audits++
 		return &pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "timed %d.%d", c.ID, c.Audits)}
 	}
-	t.persist(c, &pb.RangeRequest{Key: key}, "a") // it connects, and logs in
+	t.persist(c, &pb.RangeRequest{Key: key}) // it connects, and logs in
 	var watched int64
 	created, refused := false, false
 	cancel, open := c.WatchKeyUntilEnd(key, func(w *pb.WatchResponse) {
@@ -104,7 +104,7 @@ func (t *stopwatch) timeRequests() {
 	t.timeCall("a streamed range", 0, workload.Streamed{RangeRequest: &pb.RangeRequest{Key: key}})
 	if t.Setup.HTTP2Calls.Lines > 0 {
 		t.Clients.SetWindows(0)
-		c.Send(&pb.RangeRequest{Key: key}, "a")
+		c.Send(&pb.RangeRequest{Key: key})
 		t.sleep(requestHops * hopDelay)
 		t.within("a response after its window has opened", 0, func() bool { return c.Op < 0 })
 	}
@@ -119,7 +119,7 @@ func (t *stopwatch) timeRequests() {
 // timeCall reports whether a request of the history has succeeded.
 func (t *stopwatch) timeCall(what string, syncs int, request proto.Message) (succeeded bool) {
 	t.client.Done = func(ok bool) { succeeded = ok }
-	t.client.Send(request, "a")
+	t.client.Send(request)
 	t.within(what, syncs, func() bool { return t.client.Op < 0 })
 	return succeeded
 }

@@ -65,7 +65,7 @@ func LosesValue(r *Run) {
 		{read(lost.Key), false},
 		{&pb.RangeRequest{Key: []byte(group + "/"), RangeEnd: []byte(group + "0")}, false},
 	} {
-		err := requestWithRetry(r, c, step.request, group)
+		err := requestWithRetry(r, c, step.request)
 		if r.Failure != nil {
 			return
 		}
@@ -156,10 +156,10 @@ func reachesQuota(s *cluster.Replica, m proto.Message) bool {
 }
 
 // requestWithRetry retries a request until it succeeds, or fails with a ValueError.
-func requestWithRetry(r *Run, c *client.Client, m proto.Message, group string) error {
+func requestWithRetry(r *Run, c *client.Client, m proto.Message) error {
 	for until := r.World.Now() + client.ServeWithin; r.World.Now() < until; {
 		overQuota := reachesQuota(c.At, m)
-		o := r.request(c, m, group)
+		o := r.request(c, m)
 		if r.Failure != nil || o.Response != nil || errors.As(o.Err, new(*store.ValueError)) {
 			return o.Err
 		}

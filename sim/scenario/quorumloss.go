@@ -149,7 +149,7 @@ func (w *writerGroup) add(member *cluster.Replica) {
 		}
 		w.run.World.After(w.rng.Duration(0, 20*time.Millisecond), world.Client, func() {
 			c.Audits++
-			c.Send(&pb.PutRequest{Key: fmt.Appendf(nil, "l/%d", c.ID), Value: fmt.Appendf(nil, "last %d.%d", c.ID, c.Audits)}, "l")
+			c.Send(&pb.PutRequest{Key: fmt.Appendf(nil, "l/%d", c.ID), Value: fmt.Appendf(nil, "last %d.%d", c.ID, c.Audits)})
 		})
 	}
 	c.Done(true)

@@ -65,7 +65,7 @@ func (r *Run) RevokedWatch() {
 		return
 	}
 	defer useFastNetwork(r)()
-	const user, group = "visitor", "a"
+	const user = "visitor"
 	lost, kept := []byte(client.AuditKey), []byte(client.AuditKey+"-kept")
 	root := r.Clients.Add()
 	r.Clients.ActAs(&root.Connection, "host", client.RootUser)
@@ -78,12 +78,12 @@ func (r *Run) RevokedWatch() {
 		&pb.AuthRoleGrantPermissionRequest{Name: user, Perm: &authpb.Permission{Key: kept}},
 		&pb.AuthUserGrantRoleRequest{User: user, Role: user},
 	} {
-		granted = granted && r.persist(root, request, "")
+		granted = granted && r.persist(root, request)
 	}
 	visitor := r.Clients.Add()
 	r.Clients.ActAs(&visitor.Connection, user, user)
 	visitor.At = r.Leader()
-	reads := granted && visitor.At != nil && r.persist(visitor, &pb.RangeRequest{Key: lost}, group)
+	reads := granted && visitor.At != nil && r.persist(visitor, &pb.RangeRequest{Key: lost})
 	if r.skipIf(!reads, skips.NotReached) {
 		return
 	}
@@ -100,8 +100,8 @@ func (r *Run) RevokedWatch() {
 		}
 		return false
 	})
-	r.persist(root, &pb.AuthRoleRevokePermissionRequest{Role: user, Key: lost}, "")
-	r.persist(root, &pb.PutRequest{Key: lost, Value: []byte("not for visitors")}, group)
+	r.persist(root, &pb.AuthRoleRevokePermissionRequest{Role: user, Key: lost})
+	r.persist(root, &pb.PutRequest{Key: lost, Value: []byte("not for visitors")})
 	r.sleep(r.Setup.Ticks(2))
 	before = 0
 }

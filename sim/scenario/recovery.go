@@ -119,11 +119,11 @@ func audit(r *Run, s *cluster.Replica, served func()) {
 		}
 		r.World.After(c.Rand.Duration(0, 300*time.Millisecond), world.Client, func() {
 			if wrote {
-				c.Send(&pb.RangeRequest{Key: key}, "a")
+				c.Send(&pb.RangeRequest{Key: key})
 				return
 			}
 			c.Audits++
-			c.Send(&pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "audit %d.%d", c.ID, c.Audits)}, "a")
+			c.Send(&pb.PutRequest{Key: key, Value: fmt.Appendf(nil, "audit %d.%d", c.ID, c.Audits)})
 		})
 	}
 	c.Done = step

@@ -48,7 +48,7 @@ func writeUntilRefused(r *Run, s *cluster.Replica) {
 		}
 		r.World.After(r.Setup.Ticks(1)/4, world.Client, func() {
 			c.At = s
-			c.Send(&pb.PutRequest{Key: []byte("l/removed"), Value: fmt.Append(nil, c.ID, ".", op)}, "l")
+			c.Send(&pb.PutRequest{Key: []byte("l/removed"), Value: fmt.Append(nil, c.ID, ".", op)})
 			op = c.Op
 		})
 	}

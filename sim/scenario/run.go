@@ -111,9 +111,9 @@ func awaitStableLeader(r *Run) bool {
 }
 
 // request sends a request, and waits for its outcome.
-func (r *Run) request(c *client.Client, m proto.Message, group string) *observed.Operation {
+func (r *Run) request(c *client.Client, m proto.Message) *observed.Operation {
 	c.Done = func(bool) {}
-	op := c.Send(m, group)
+	op := c.Send(m)
 	r.Clients.WidenWindows() // with a tiny window a long list would time out
 	r.await("a response", func() bool { return c.Op < 0 })
 	return &r.Clients.History[op]
@@ -121,9 +121,9 @@ func (r *Run) request(c *client.Client, m proto.Message, group string) *observed
 
 // persist is request for a client that may have to log in first, or finds its member still
 // redirecting or busy. It reports whether the request has succeeded.
-func (r *Run) persist(c *client.Client, m proto.Message, group string) bool {
+func (r *Run) persist(c *client.Client, m proto.Message) bool {
 	for deadline := r.World.Now() + client.ServeWithin; ; r.sleep(r.Setup.Ticks(1)) {
-		op := r.request(c, m, group)
+		op := r.request(c, m)
 		busy := errors.Is(rpctypes.Error(op.Err), rpctypes.ErrTooManyRequests)
 		retry := busy || client.OfIdentity(op.Err) || errors.Is(op.Err, core.ErrNotProposable)
 		if r.Failure != nil || !retry {

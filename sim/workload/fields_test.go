@@ -103,7 +103,7 @@ func TestFields_VaryAsTheTableSays(t *testing.T) {
 	g := New(mix, prng.New(1, "requests"))
 	const requests = 60_000
 	for range requests {
-		count(g, g.Next(Known{Revision: 100, Compacted: 50}).Message.ProtoReflect())
+		count(g, g.Next(Known{Revision: 100, Compacted: 50}).ProtoReflect())
 		count(g, g.Watch(Known{Revision: 100, Compacted: 50}, nil).ProtoReflect())
 	}
 	for name, how := range fields {

@@ -4,7 +4,7 @@ import pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 // Inner returns a transaction with a single random operation, at a random depth. Each operation is
 // thus checked alone: among several, the first refusal would hide the others.
-func (g *Generator) Inner(known Known) Request {
+func (g *Generator) Inner(known Known) *pb.TxnRequest {
 	g.known = known
 	s := g.rng
 	group := s.Intn(g.mix.Groups)
@@ -30,7 +30,7 @@ func (g *Generator) Inner(known Known) Request {
 	for range s.Intn(3) {
 		txn = g.wrapInTxn(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: txn}})
 	}
-	return Request{Message: txn, Group: g.groupName(group)}
+	return txn
 }
 
 // wrapInTxn returns a transaction with one operation, sometimes in the branch that is not taken.

@@ -38,11 +38,11 @@ func (g *Generator) alarm() *pb.AlarmRequest {
 }
 
 // Clearance returns requests that delete all keys of the mix.
-func Clearance(m *Mix) (all []Request) {
+func Clearance(m *Mix) (all []proto.Message) {
 	g := Generator{mix: *m}
 	for group := range m.Groups {
 		key, end := g.wholeGroup(group)
-		all = append(all, Request{Message: &pb.DeleteRangeRequest{Key: key, RangeEnd: end}, Group: g.groupName(group)})
+		all = append(all, &pb.DeleteRangeRequest{Key: key, RangeEnd: end})
 	}
 	return all
 }

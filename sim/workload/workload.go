@@ -5,7 +5,7 @@
 // (distribution.go, keys.go), so that all combinations occur. Invalid and no-op values are rare in
 // each field, so most requests are still useful. fields.go lists all fields of the API.
 //
-// All keys of a request are in one group, so that a history can be checked group by group. Only
+// All keys of a request are in one group, so that no write reaches the keys of other actors. Only
 // reads may span all keys.
 //
 // A Generator is not safe for concurrent use.
@@ -63,12 +63,6 @@ func PickMix(s *prng.Source) Mix {
 	return m
 }
 
-// Request is a request with its key group. Group is empty if the request has no keys, or reads all.
-type Request struct {
-	Message proto.Message
-	Group   string
-}
-
 // Streamed is a range request that is sent with KV.RangeStream.
 type Streamed struct{ *pb.RangeRequest }
 
@@ -96,60 +90,52 @@ func New(mix Mix, s *prng.Source) *Generator {
 func (g *Generator) NameValues(prefix string) { g.valuePrefix = prefix }
 
 // Next returns a random request.
-func (g *Generator) Next(known Known) Request {
+func (g *Generator) Next(known Known) proto.Message {
 	g.known = known
 	m, s := &g.mix, g.rng
 	group := s.Intn(m.Groups)
-	r := Request{Group: g.groupName(group)}
 	switch s.Weighted([]int{m.Put, m.Get, m.Range, m.Delete, m.DeleteRange, m.Txn, m.Past, m.Stale, m.Compact, m.Grant, m.Revoke, m.Stream, m.Maintain}) {
 	case 0:
-		r.Message = g.put(group)
+		return g.put(group)
 	case 1:
-		r.Message = g.get(group)
+		return g.get(group)
 	case 2:
 		req := g.rangeRequest(group, revisions)
-		// Listing a prefix is the most common range. Its responses also split a history into parts
-		// that can be checked independently.
+		// Listing a prefix is the most common range.
 		if g.plainRNG.Permille(400) {
 			req = new(pb.RangeRequest)
 			req.Key, req.RangeEnd = g.wholeGroup(group)
 		}
-		r.Message = req
 		if s.Permille(30) {
-			r.Group = setAllKeys(req)
+			setAllKeys(req)
 		}
+		return req
 	case 3:
-		r.Message = &pb.DeleteRangeRequest{Key: g.key(group), PrevKv: s.Permille(500)}
+		return &pb.DeleteRangeRequest{Key: g.key(group), PrevKv: s.Permille(500)}
 	case 4:
-		r.Message = g.deleteRange(group)
+		return g.deleteRange(group)
 	case 5:
-		r.Message = g.txn(group, m.MaxNesting)
+		return g.txn(group, m.MaxNesting)
 	case 6:
-		r.Message = g.rangeRequest(group, pastRevisions)
+		return g.rangeRequest(group, pastRevisions)
 	case 7:
 		stale := g.rangeRequest(group, revisions)
 		stale.Serializable = true
-		r.Message = stale
+		return stale
 	case 8:
-		r.Message = &pb.CompactionRequest{Revision: compactions.draw(g), Physical: s.Permille(500)}
-		r.Group = ""
+		return &pb.CompactionRequest{Revision: compactions.draw(g), Physical: s.Permille(500)}
 	case 9:
-		r.Message = &pb.LeaseGrantRequest{ID: leaseIDs.draw(g), TTL: leaseTTLs.draw(g)}
-		r.Group = ""
+		return &pb.LeaseGrantRequest{ID: leaseIDs.draw(g), TTL: leaseTTLs.draw(g)}
 	case 10:
-		r.Message = &pb.LeaseRevokeRequest{ID: revokedLeases.draw(g)}
-		r.Group = ""
+		return &pb.LeaseRevokeRequest{ID: revokedLeases.draw(g)}
 	case 11:
 		req := g.rangeRequest(group, streamedRevisions)
-		r.Message = (Streamed{req})
 		if s.Permille(500) {
-			r.Group = setAllKeys(req)
+			setAllKeys(req)
 		}
-	case 12:
-		r.Message = g.maintenance()
-		r.Group = ""
+		return Streamed{req}
 	}
-	return r
+	return g.maintenance()
 }
 
 // value returns a value of about size bytes. It is unique in the run, unless empty.
@@ -166,10 +152,7 @@ func (g *Generator) value(size int64) []byte {
 }
 
 // Put returns a put in a random group.
-func (g *Generator) Put() Request {
-	group := g.rng.Intn(g.mix.Groups)
-	return Request{Message: g.put(group), Group: g.groupName(group)}
-}
+func (g *Generator) Put() *pb.PutRequest { return g.put(g.rng.Intn(g.mix.Groups)) }
 
 func (g *Generator) put(group int) *pb.PutRequest {
 	s := g.rng
@@ -203,11 +186,10 @@ func (g *Generator) rangeRequest(group int, revs distribution) *pb.RangeRequest 
 	return r
 }
 
-// setAllKeys extends r to all keys, and returns the empty group.
-func setAllKeys(r *pb.RangeRequest) (group string) {
+// setAllKeys extends r to all keys.
+func setAllKeys(r *pb.RangeRequest) {
 	r.Key = []byte{0}
 	r.RangeEnd = []byte{0}
-	return ""
 }
 
 // drawEnum draws one of an enum's n values or, rarely, an undefined one.

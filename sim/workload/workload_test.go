@@ -11,7 +11,7 @@ import (
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// A history is judged group by group: a request that reached into another group would make that wrong.
+// A write that left its group could change the keys of other actors.
 func TestNext_KeepsToItsGroup(t *testing.T) {
 	s := prng.New(1, "keeps")
 	mix := PickMix(s)
@@ -19,16 +19,20 @@ func TestNext_KeepsToItsGroup(t *testing.T) {
 	g := New(mix, s)
 	for range 10_000 {
 		r := g.Next(Known{Revision: 50, Compacted: 20})
-		if _, read := r.Message.(*pb.RangeRequest); read && r.Group == "" {
+		if read, ok := r.(*pb.RangeRequest); ok && bytes.Equal(read.Key, []byte{0}) {
 			continue // it is about all keys
 		}
-		visit(r.Message, func(key, end []byte) {
+		group := ""
+		visit(r, func(key, end []byte) {
 			if len(key) == 0 {
 				return // it is refused
 			}
+			if group == "" {
+				group = string(key[:1])
+			}
 			open := bytes.Equal(end, []byte{0})
-			if !bytes.HasPrefix(key, []byte(r.Group+"/")) || open && r.Group != "z" || !open && len(end) > 0 && bytes.Compare(end, []byte(r.Group+"0")) > 0 {
-				t.Fatalf("a request of group %q has %q to %q: %v", r.Group, key, end, r.Message)
+			if !bytes.HasPrefix(key, []byte(group+"/")) || open && group != "z" || !open && len(end) > 0 && bytes.Compare(end, []byte(group+"0")) > 0 {
+				t.Fatalf("a request of group %q has %q to %q: %v", group, key, end, r)
 			}
 		})
 	}
@@ -42,7 +46,7 @@ func TestNext_NoTwoPutsHaveOneValue(t *testing.T) {
 		g := New(PickMix(s), s)
 		g.NameValues(string(rune('0'+client)) + ".")
 		for range 2000 {
-			if p, ok := g.Next(Known{Revision: 50}).Message.(*pb.PutRequest); ok && len(p.GetValue()) > 0 {
+			if p, ok := g.Next(Known{Revision: 50}).(*pb.PutRequest); ok && len(p.GetValue()) > 0 {
 				if seen[string(p.GetValue())] {
 					t.Fatalf("value %q is put twice", p.GetValue())
 				}
@@ -58,7 +62,7 @@ func TestInner_HasEachKindAlone(t *testing.T) {
 	s := prng.New(1, "inner")
 	g, seen := New(PickMix(s), s), map[string]int{}
 	for range 2000 {
-		m := g.Inner(Known{Revision: 50, Compacted: 20}).Message.(*pb.TxnRequest)
+		m := g.Inner(Known{Revision: 50, Compacted: 20})
 		for depth := 0; m != nil; depth++ {
 			ops := append(m.GetSuccess(), m.GetFailure()...)
 			if m = nil; len(ops) != 1 {

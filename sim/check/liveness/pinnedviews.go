@@ -104,7 +104,7 @@ func pinMostMemory(c *client.Clients, s *cluster.Replica, rng *prng.Source) bool
 func sendAndWait(c *client.Clients, writer *client.Client, request proto.Message) (succeeded bool) {
 	done := false
 	writer.Done = func(ok bool) { done, succeeded = true, ok }
-	writer.Send(request, "F")
+	writer.Send(request)
 	c.Advance(c.World.Now()+client.ServeWithin, func() bool { return done })
 	return succeeded
 }

@@ -267,5 +267,5 @@ func (p *probe) request(what string, request proto.Message, next func()) {
 
 func (p *probe) send(request proto.Message, done func(error)) {
 	p.ops = append(p.ops, len(p.Run.History))
-	p.Ask(probeGroup, request, func(op int, ok bool) { done(p.outcome(op, ok)) })
+	p.Ask(request, func(op int, ok bool) { done(p.outcome(op, ok)) })
 }

@@ -92,7 +92,7 @@ func (r *Recorder) Call(
 func (r *Recorder) Recording() *Recording {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return &Recording{search.History{Operations: slices.Clone(r.history.Operations),
+	return &Recording{history: search.History{Operations: slices.Clone(r.history.Operations),
 		Watches: slices.Clone(r.history.Watches)}}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 	"testing"
 
@@ -39,8 +38,18 @@ func TestRecorder_Verdicts(t *testing.T) {
 	send("a", put, errors.New("timeout"))
 	put.Value = []byte("reused by the caller")
 	send("b", get, nil).(*pb.RangeResponse).Count++
-	if got := expect("pass: 1 reads, 0 writes"); !slices.Equal(got.Unanswered, []string{"a"}) {
-		t.Errorf("the clients without an answer are %q", got.Unanswered)
+	expect("pass: 1 reads, 0 writes")
+	var file bytes.Buffer
+	if err := r.Recording().Partial("it was cut short").Save(&file); err != nil {
+		t.Fatal(err)
+	}
+	loaded, err := Load(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := loaded.Check(t.Context())
+	if got.Verdict != Undecided || !strings.Contains(got.Reason, "it was cut short") {
+		t.Errorf("a saved partial recording: %v", got)
 	}
 	for range 9 {
 		send("a", get, errors.New("no leader"))
@@ -51,6 +60,9 @@ func TestRecorder_Verdicts(t *testing.T) {
 	send("b", get, nil)
 	if err := expect("violation").Visualize(io.Discard); err != nil {
 		t.Error(err)
+	}
+	if got := r.Recording().Partial("it was cut short").Check(t.Context()); got.Verdict != Violated {
+		t.Errorf("a partial recording hides its violation: %v", got)
 	}
 }
 
@@ -68,8 +80,8 @@ func TestRecorder_MatchesWatchersToTheirRequests(t *testing.T) {
 }
 
 func TestLoad_ReadsAWholeHistoryOrFails(t *testing.T) {
-	recording := &Recording{searchtest.Generate(1, searchtest.Config{Operations: 200, Clients: 3,
-		Keys: 3, Unknown: 0.05, Watch: true, Exotic: true}).History}
+	recording := &Recording{history: searchtest.Generate(1, searchtest.Config{Operations: 200,
+		Clients: 3, Keys: 3, Unknown: 0.05, Watch: true, Exotic: true}).History}
 	var file bytes.Buffer
 	if err := recording.Save(&file); err != nil {
 		t.Fatal(err)

@@ -1,18 +1,26 @@
 package linearizability
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/detcd/detcd/linearizability/search"
 )
 
 // Recording is an immutable history of calls and watches, from a Recorder or from Load.
-type Recording struct{ history search.History }
+type Recording struct {
+	history search.History
+	partial string
+}
+
+// Partial returns a copy that cannot pass, for a reason such as "the load was interrupted". Check
+// still finds its violations, and Save keeps the reason. An empty reason changes nothing.
+func (r *Recording) Partial(reason string) *Recording {
+	return &Recording{history: r.history, partial: cmp.Or(reason, r.partial)}
+}
 
 // Verdict is the outcome of a check.
 type Verdict int
@@ -39,8 +47,6 @@ type Result struct {
 	// Reads and Writes count the successful calls, by whether they changed a key. Unknown counts
 	// the other calls, and Events the events that watchers received.
 	Reads, Writes, Unknown, Events int
-	// Unanswered are the clients without a successful call.
-	Unanswered []string
 }
 
 // String returns the verdict, the counts and the reason.
@@ -60,34 +66,29 @@ const maxSearchSteps, stepsPerOperation = 20_000_000, 20
 // The recorded keys must not exist before the recording, which must have every write to them: use
 // a new prefix. Writes to other keys, compactions and the expiry of leases do no harm.
 //
-// The verdict is Undecided if ctx ends, if the search reaches its limit, or if fewer than a tenth
-// of the calls succeeded.
+// The verdict is Undecided if ctx ends, if the search reaches its limit, if fewer than a tenth of
+// the calls succeeded, or if the recording is Partial.
 func (r *Recording) Check(ctx context.Context) Result {
 	prefix := sharedPrefix(r.history.Operations)
 	found := search.Check(ctx, r.history, search.Options{MaxSteps: maxSearchSteps,
 		StepsPerOperation: stepsPerOperation, Format: prefix.format})
 	result := Result{Reason: found.Undecided, Reads: found.Reads, Writes: found.Writes,
-		Unknown: found.Unknown, Events: found.Events, Unanswered: r.unanswered()}
+		Unknown: found.Unknown, Events: found.Events}
 	answered := found.Reads + found.Writes
 	switch {
 	case found.Violation != nil:
 		result.Verdict = Violated
 		result.Reason = found.Violation.Text + prefix.legend()
 		result.Visualize = found.Violation.Draw
+	case found.Undecided != "" && ctx.Err() == nil:
+		result.Reason += prefix.legend()
 	case found.Undecided != "":
 	case answered == 0 || 9*answered < found.Unknown:
 		result.Reason = fmt.Sprintf("only %d of %d calls succeeded", answered, answered+found.Unknown)
+	case r.partial != "":
+		result.Reason = "No violation was found, but " + r.partial + "."
 	default:
 		result.Verdict = Passed
 	}
 	return result
-}
-
-func (r *Recording) unanswered() []string {
-	answered := map[string]bool{}
-	for _, o := range r.history.Operations {
-		answered[o.Client] = answered[o.Client] || o.Response != nil
-	}
-	maps.DeleteFunc(answered, func(_ string, ok bool) bool { return ok })
-	return slices.Sorted(maps.Keys(answered))
 }

@@ -19,8 +19,9 @@ const fileFormat = "detcd history 1"
 
 // fileHeader is a file's first line. Lines counts the others, so that a truncated file cannot pass.
 type fileHeader struct {
-	Format string `json:"format"`
-	Lines  int    `json:"lines"`
+	Format  string `json:"format"`
+	Lines   int    `json:"lines"`
+	Partial string `json:"partial,omitzero"`
 }
 
 // fileLine is a call, a watcher, or a response to the last watcher.
@@ -54,7 +55,7 @@ func newRequest(method string) proto.Message {
 // its responses. Times are nanoseconds since the recorder's start, and messages are in protobuf's
 // JSON form. The file has all keys and values, but no credentials.
 func (r *Recording) Save(w io.Writer) error {
-	header := fileHeader{fileFormat, len(r.history.Operations)}
+	header := fileHeader{fileFormat, len(r.history.Operations), r.partial}
 	for _, watch := range r.history.Watches {
 		header.Lines += 1 + len(watch.Deliveries)
 	}
@@ -104,7 +105,7 @@ func Load(r io.Reader) (*Recording, error) {
 		return nil, fmt.Errorf("the history has the format %q, not %q", header.Format, fileFormat)
 	}
 	decoder.DisallowUnknownFields()
-	recording := new(Recording)
+	recording := &Recording{partial: header.Partial}
 	for n := 0; ; n++ {
 		var line fileLine
 		err := decoder.Decode(&line)

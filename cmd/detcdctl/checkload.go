@@ -43,13 +43,24 @@ type checkLoad struct {
 	recorder *linearizability.Recorder
 	// connections has one for each endpoint, so that no call avoids a faulty member.
 	connections []*clientv3.Client
+	// endpoints has the state of each connection.
+	endpoints []checkEndpoint
 	// start is a revision at which the prefix was empty.
 	start int64
 
 	values, succeeded, failed, events atomic.Int64
+	// lastEvent is the revision of the event that arrived last, at any watcher.
+	lastEvent atomic.Int64
 
 	mu     sync.Mutex
 	errors map[string]int
+}
+
+// checkEndpoint is how far an endpoint has taken part.
+type checkEndpoint struct {
+	answered atomic.Bool
+	// reached is the revision of its watcher.
+	reached atomic.Int64
 }
 
 // connect connects to every endpoint, and checks that the prefix is unused.
@@ -86,17 +97,19 @@ func (l *checkLoad) connect(config *clientv3.Config) error {
 	return cmp.Or(err, errors.New("no endpoint is given"))
 }
 
-// run loads the cluster for a duration or until ctx ends, and then deletes the keys. It returns the
-// error of that deletion.
-func (l *checkLoad) run(ctx context.Context, clients int, duration time.Duration) error {
+// run loads the cluster for a duration or until ctx ends, and then deletes the keys. It returns what
+// the load has left unchecked, if anything, and the error of the deletion.
+func (l *checkLoad) run(
+	ctx context.Context, clients int, duration time.Duration,
+) (gap string, cleanupErr error) {
 	l.errors = map[string]int{}
 	watching, stopWatching := context.WithCancel(context.Background())
 	var watchers, workers sync.WaitGroup
 	defer watchers.Wait()
 	defer stopWatching()
-	reached := make([]atomic.Int64, len(l.connections))
+	l.endpoints = make([]checkEndpoint, len(l.connections))
 	for i, c := range l.connections {
-		watchers.Go(func() { l.watch(watching, c, &reached[i]) })
+		watchers.Go(func() { l.watch(watching, c, &l.endpoints[i].reached) })
 	}
 
 	clients = max(clients, len(l.connections))
@@ -106,7 +119,9 @@ func (l *checkLoad) run(ctx context.Context, clients int, duration time.Duration
 	defer cancel()
 	began := time.Now()
 	for i := range clients {
-		c := &checkClient{checkLoad: l, kv: l.connections[i%len(l.connections)], revision: l.start}
+		at := i % len(l.connections)
+		c := &checkClient{checkLoad: l, kv: l.connections[at], endpoint: &l.endpoints[at],
+			revision: l.start}
 		workers.Go(func() {
 			for loading.Err() == nil {
 				for n := 0; n < checkBurst && loading.Err() == nil; n++ {
@@ -120,17 +135,50 @@ func (l *checkLoad) run(ctx context.Context, clients int, duration time.Duration
 
 	// The deletion also reads the final state, and its events show that none before it was missed.
 	deleted, err := l.deleteKeys()
-	if err != nil || deleted.Deleted == 0 {
-		return err
+	if err != nil {
+		gap = "the final state of the keys could not be read"
+	} else {
+		gap = l.awaitEndpoints(ctx, deleted)
 	}
-	waiting, cancel := context.WithTimeout(ctx, l.timeout)
-	defer cancel()
-	for i := range reached {
-		for waiting.Err() == nil && reached[i].Load() < deleted.Header.GetRevision() {
+	if ctx.Err() != nil {
+		gap = "the load was interrupted"
+	}
+	return gap, err
+}
+
+// awaitEndpoints waits until the watchers have the last write. It describes an endpoint that never
+// answered, or that serves reads but not those events. One that is down by now is no gap.
+func (l *checkLoad) awaitEndpoints(ctx context.Context, deleted *clientv3.DeleteResponse) string {
+	last := deleted.Header.GetRevision()
+	if deleted.Deleted == 0 { // that revision may have no event
+		last = l.lastEvent.Load()
+	}
+	for i, c := range l.connections {
+		e, name := &l.endpoints[i], c.Endpoints()[0]
+		if !e.answered.Load() {
+			return "no call succeeded at " + name
+		}
+		if e.reached.Load() >= last || !l.serves(ctx, c) {
+			continue
+		}
+		waiting, cancel := context.WithTimeout(ctx, 3*watcherLifetime+l.timeout)
+		for waiting.Err() == nil && e.reached.Load() < last {
 			sleepUnlessDone(waiting, 10*time.Millisecond)
 		}
+		cancel()
+		if reached := e.reached.Load(); reached < last && l.serves(ctx, c) {
+			return fmt.Sprintf("the watcher at %s stopped at revision %d of %d", name, reached, last)
+		}
 	}
-	return nil
+	return ""
+}
+
+// serves reports whether an endpoint answers a linearizable read.
+func (l *checkLoad) serves(ctx context.Context, c *clientv3.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, l.timeout)
+	defer cancel()
+	_, err := c.Get(ctx, l.prefix, clientv3.WithPrefix())
+	return err == nil
 }
 
 func sleepUnlessDone(ctx context.Context, d time.Duration) {
@@ -165,6 +213,7 @@ func (l *checkLoad) watch(ctx context.Context, c *clientv3.Client, reached *atom
 			l.events.Add(int64(len(response.Events)))
 			for _, event := range response.Events {
 				reached.Store(event.Kv.GetModRevision())
+				l.lastEvent.Store(event.Kv.GetModRevision())
 			}
 			if response.CompactRevision > 0 {
 				reached.Store(response.CompactRevision - 1)
@@ -194,7 +243,8 @@ func (l *checkLoad) commonErrors() (lines []string) {
 // checkClient makes one call at a time.
 type checkClient struct {
 	*checkLoad
-	kv clientv3.KV
+	kv       clientv3.KV
+	endpoint *checkEndpoint
 	// revision and modified are the last revision and the keys' mod revisions that it has seen.
 	revision int64
 	modified [checkKeys]int64
@@ -207,6 +257,7 @@ func (c *checkClient) step(ctx context.Context) {
 	err := c.randomCall(call)
 	if err == nil {
 		c.succeeded.Add(1)
+		c.endpoint.answered.Store(true)
 		return
 	}
 	c.failed.Add(1)

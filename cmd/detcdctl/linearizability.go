@@ -97,9 +97,8 @@ func (a *app) checkLinearizability(f linearizabilityFlags) error {
 	context.AfterFunc(interrupted, stop) // a second signal ends the process
 	fmt.Fprintf(a.stderr, "Loading %s for %v. Inject your faults now.\n", l.prefix, f.duration)
 	progress := a.startProgress(l.progress)
-	cleanupErr := l.run(interrupted, f.clients, f.duration)
+	gap, cleanupErr := l.run(interrupted, f.clients, f.duration)
 	progress.stop()
-	partial := interrupted.Err() != nil
 	stop()
 	for _, line := range l.commonErrors() {
 		fmt.Fprintln(a.stderr, line)
@@ -109,7 +108,7 @@ func (a *app) checkLinearizability(f linearizabilityFlags) error {
 			cleanupErr, a.name, pastedArgs(l.prefix))
 	}
 
-	recording := l.recorder.Recording()
+	recording := l.recorder.Recording().Partial(gap)
 	progress = a.startProgress(func() string { return "saving the history" })
 	saveErr := saveHistory(file, recording)
 	progress.stop()
@@ -118,7 +117,7 @@ func (a *app) checkLinearizability(f linearizabilityFlags) error {
 	} else {
 		fmt.Fprintf(a.stderr, "The history is not saved: %v\n", saveErr)
 	}
-	return a.judge(recording, f.save, partial)
+	return a.judge(recording, f.save)
 }
 
 func saveHistory(file *os.File, recording *linearizability.Recording) error {
@@ -136,7 +135,7 @@ func (a *app) checkSavedHistory(path string) error {
 	if err != nil {
 		return failure{exitError, err}
 	}
-	return a.judge(recording, path, false)
+	return a.judge(recording, path)
 }
 
 func loadHistory(path string) (*linearizability.Recording, error) {
@@ -150,19 +149,18 @@ func loadHistory(path string) (*linearizability.Recording, error) {
 	if magic, _ := buffer.Peek(2); bytes.Equal(magic, []byte{0x1f, 0x8b}) {
 		text, err = gzip.NewReader(buffer)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("the history is truncated or damaged: %w", err)
 		}
 	}
 	return linearizability.Load(text)
 }
 
-// judge checks the history from a file, and prints the verdict. It is partial if the load was
-// interrupted.
-func (a *app) judge(recording *linearizability.Recording, path string, partial bool) error {
+// judge checks the history from a file, and prints the verdict.
+func (a *app) judge(recording *linearizability.Recording, path string) error {
 	progress := a.startProgress(func() string { return "checking the history" })
 	result := recording.Check(context.Background())
 	progress.stop()
-	if gap := coverageGap(result, partial); result.Verdict == linearizability.Passed && gap != "" {
+	if gap := coverageGap(result); result.Verdict == linearizability.Passed && gap != "" {
 		result.Verdict = linearizability.Undecided
 		result.Reason = "No violation was found, but " + gap + "."
 	}
@@ -189,14 +187,10 @@ func (a *app) judge(recording *linearizability.Recording, path string, partial b
 }
 
 // coverageGap says why a history without a violation shows too little for a pass, or returns "".
-func coverageGap(r linearizability.Result, partial bool) string {
+func coverageGap(r linearizability.Result) string {
 	switch {
-	case partial:
-		return "the load was interrupted"
 	case min(r.Reads, r.Writes) < minCheckedCalls:
 		return fmt.Sprintf("a pass needs %d successful reads, and as many writes", minCheckedCalls)
-	case len(r.Unanswered) > 0:
-		return "no call succeeded at " + strings.Join(r.Unanswered, ", ")
 	case r.Events < r.Writes/2:
 		return "the watchers received fewer than half of the writes"
 	}

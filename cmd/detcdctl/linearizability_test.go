@@ -82,6 +82,9 @@ func (p *faultyProxy) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutRespons
 func (p *faultyProxy) DeleteRange(
 	ctx context.Context, r *pb.DeleteRangeRequest,
 ) (*pb.DeleteRangeResponse, error) {
+	if p.bug == "no final state" && len(r.RangeEnd) > 0 {
+		return nil, rpctypes.ErrGRPCPermissionDenied
+	}
 	return pb.NewKVClient(p.member).DeleteRange(ctx, r)
 }
 
@@ -111,6 +114,9 @@ func (p *faultyProxy) Watch(client pb.Watch_WatchServer) error {
 			return err
 		}
 		if len(response.Events) > 0 && p.bug == "missed event" && p.calls.Add(1)%3 == 2 {
+			continue
+		}
+		if len(response.Events) > 0 && p.bug == "silent watcher" {
 			continue
 		}
 		if err := client.Send(response); err != nil {
@@ -150,6 +156,7 @@ func TestCheckLinearizability_CatchesPlantedBugs(t *testing.T) {
 		{"lost write", exitViolation, []string{"Lost write", "Missed event", "Wrong key"}},
 		{"lost update", exitViolation, []string{"Lost update"}},
 		{"missed event", exitViolation, []string{"Missed event"}},
+		{"no final state", exitUndecided, []string{"the final state of the keys could not be read"}},
 	} {
 		t.Run(c.bug, func(t *testing.T) {
 			code, said, history := checkUntilDecided(t, "--endpoints", startFaultyProxy(t, member, c.bug))
@@ -171,6 +178,25 @@ func TestCheckLinearizability_CatchesPlantedBugs(t *testing.T) {
 				t.Errorf("the saved history: exit %d, %s", again, saidAgain)
 			}
 		})
+	}
+}
+
+// The other endpoint's events and answers must not cover for one that has none.
+func TestCheckLinearizability_NeedsEveryEndpoint(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	member := startServer(t, serverBinary(t), "")
+	silent, unavailable := startFaultyProxy(t, member, "silent watcher"), startFaultyProxy(t,
+		refusing(t), "none")
+	for other, want := range map[string]string{
+		silent:      "the watcher at " + silent + " stopped",
+		unavailable: "no call succeeded at " + unavailable,
+	} {
+		a, stdout, stderr := inProcess("detcdctl")
+		code := a.run([]string{"check", "linearizability", "--duration=1s", "--endpoints",
+			member + "," + other, "--save", filepath.Join(t.TempDir(), "history")})
+		if code != exitUndecided || !strings.Contains(stdout.String(), want) {
+			t.Errorf("exit %d, want %q:\n%s%s", code, want, stdout, stderr)
+		}
 	}
 }
 
@@ -249,12 +275,11 @@ func TestCheckLinearizability_RefusesBadInput(t *testing.T) {
 func TestCoverageGap(t *testing.T) {
 	type result = linearizability.Result
 	for want, r := range map[string]result{
-		"":                       {Reads: 100, Writes: 100, Events: 50},
-		"a pass needs":           {Reads: 1000, Writes: 99, Events: 99},
-		"no call succeeded at b": {Reads: 100, Writes: 100, Events: 100, Unanswered: []string{"b"}},
-		"the watchers":           {Reads: 100, Writes: 100, Events: 49},
+		"":             {Reads: 100, Writes: 100, Events: 50},
+		"a pass needs": {Reads: 1000, Writes: 99, Events: 99},
+		"the watchers": {Reads: 100, Writes: 100, Events: 49},
 	} {
-		if got := coverageGap(r, false); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+		if got := coverageGap(r); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
 			t.Errorf("%v: got %q, want %q", r, got, want)
 		}
 	}

@@ -17,18 +17,18 @@ func (s *State) Events() []*mvccpb.Event {
 	// A prev_kv is an earlier kv.
 	kvByVersion := make(map[*version]*mvccpb.KeyValue, len(s.history))
 	for _, v := range s.history {
-		for ; s.history[folded].modRevision < v.modRevision; folded++ {
+		for ; s.history[folded].Mod < v.Mod; folded++ {
 			before[s.history[folded].key] = s.history[folded]
 		}
 		e := &mvccpb.Event{Kv: v.keyValue()}
 		kvByVersion[v] = e.Kv
-		created := v.createRevision == v.modRevision
-		if v.version == 0 {
+		created := v.Create == v.Mod
+		if v.Count == 0 {
 			e.Type = mvccpb.Event_DELETE
 			created = false
-			e.Kv = &mvccpb.KeyValue{Key: []byte(v.key), ModRevision: v.modRevision}
+			e.Kv = &mvccpb.KeyValue{Key: []byte(v.key), ModRevision: v.Mod}
 		}
-		if old := before[v.key]; old != nil && old.version > 0 && !created {
+		if old := before[v.key]; old != nil && old.Count > 0 && !created {
 			e.PrevKv = kvByVersion[old]
 		}
 		events = append(events, e)
@@ -39,7 +39,7 @@ func (s *State) Events() []*mvccpb.Event {
 // Bytes returns the total size of the live keys and values.
 func (s *State) Bytes() (n int64) {
 	for _, v := range s.current {
-		n += int64(len(v.key) + len(v.value))
+		n += int64(len(v.key) + len(v.Value))
 	}
 	return n
 }

@@ -56,10 +56,10 @@ func (s *State) hashKV(revision, compacted int64) *pb.HashKVResponse {
 	sub := 0 // the change's sub-revision
 	for i, v := range s.history {
 		sub++
-		if i == 0 || s.history[i-1].modRevision != v.modRevision {
+		if i == 0 || s.history[i-1].Mod != v.Mod {
 			sub = 0
 		}
-		if v.modRevision > revision || v.modRevision <= compacted && !kept[v] {
+		if v.Mod > revision || v.Mod <= compacted && !kept[v] {
 			continue
 		}
 		hash = crc32.Update(hash, table, encodeRow(v, sub))
@@ -70,10 +70,10 @@ func (s *State) hashKV(revision, compacted int64) *pb.HashKVResponse {
 // encodeRow returns etcd's backend row for a change: its revision, a tombstone mark if it is a
 // deletion, and the key-value.
 func encodeRow(v *version, sub int) []byte {
-	b := binary.BigEndian.AppendUint64(nil, uint64(v.modRevision))
+	b := binary.BigEndian.AppendUint64(nil, uint64(v.Mod))
 	b = binary.BigEndian.AppendUint64(append(b, '_'), uint64(sub))
 	kv := v.keyValue()
-	if v.version == 0 {
+	if v.Count == 0 {
 		b, kv = append(b, 't'), &mvccpb.KeyValue{Key: []byte(v.key)}
 	}
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, kv)

@@ -86,9 +86,9 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 		if pattern.MatchString(key) {
 			v := kept[key][0]
 			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
-				Key: []byte(key), CreateRevision: v.createRevision, ModRevision: v.modRevision,
-				Version: v.version,
-				Bytes:   amountOf(kept[key], 0).LiveBytes, Deleted: v.version == 0,
+				Key: []byte(key), CreateRevision: v.Create, ModRevision: v.Mod,
+				Version: v.Count,
+				Bytes:   amountOf(kept[key], 0).LiveBytes, Deleted: v.Count == 0,
 			})
 		}
 	}
@@ -104,20 +104,20 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 	_, kept := s.permittedVersions(c, r.GetKey())
 	limit := int(cmp.Or(max(r.GetLimit(), 0), defaultItems))
 	for _, v := range kept[string(r.GetKey())] {
-		if r.GetBefore() > 0 && v.modRevision >= r.GetBefore() {
+		if r.GetBefore() > 0 && v.Mod >= r.GetBefore() {
 			continue
 		}
 		n := len(resp.Versions)
-		resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.modRevision
+		resp.More = n >= limit && resp.Versions[n-1].ModRevision != v.Mod
 		if resp.More {
 			break
 		}
 		item := &inspectpb.KeyVersion{
-			ModRevision: v.modRevision, CreateRevision: v.createRevision, Version: v.version,
-			Deleted: v.version == 0, Lease: v.lease,
+			ModRevision: v.Mod, CreateRevision: v.Create, Version: v.Count,
+			Deleted: v.Count == 0, Lease: v.Lease,
 		}
 		if !r.GetWithoutValues() {
-			item.Value = v.value
+			item.Value = v.Value
 		}
 		if n < len(reported.GetVersions()) {
 			item.Author = proto.CloneOf(reported.Versions[n].GetAuthor())
@@ -136,7 +136,7 @@ func (s *State) History(c Caller, r *inspectpb.HistoryRequest,
 func (s *State) Activity(c Caller, reported *inspectpb.ActivityResponse) *inspectpb.ActivityResponse {
 	writes := func(prefix []byte) (n int64) {
 		for _, v := range s.history {
-			if v.modRevision >= s.compacted && s.isVisible(c, v.key, prefix) {
+			if v.Mod >= s.compacted && s.isVisible(c, v.key, prefix) {
 				n++
 			}
 		}
@@ -167,9 +167,9 @@ func (s *State) permittedVersions(c Caller, prefix []byte) (keys []string, kept 
 	for _, v := range s.history {
 		switch {
 		case !s.isVisible(c, v.key, prefix):
-		case v.modRevision > s.compacted:
+		case v.Mod > s.compacted:
 			kept[v.key] = slices.Insert(kept[v.key], 0, v)
-		case v.version > 0:
+		case v.Count > 0:
 			kept[v.key] = []*version{v}
 		default:
 			kept[v.key] = nil
@@ -184,8 +184,8 @@ func recentAfter(kept map[string][]*version, n int64) int64 {
 	if n < 0 || n >= int64(len(all)) {
 		return 0
 	}
-	slices.SortFunc(all, func(a, b *version) int { return cmp.Compare(b.modRevision, a.modRevision) })
-	return all[n].modRevision
+	slices.SortFunc(all, func(a, b *version) int { return cmp.Compare(b.Mod, a.Mod) })
+	return all[n].Mod
 }
 
 // amountOf returns the space used by a key's versions, which are newest first.
@@ -196,13 +196,13 @@ func amountOf(versions []*version, since int64) *inspectpb.Amount {
 		if i == 0 {
 			bytes += keyBytes
 		}
-		if i == 0 && v.version > 0 {
+		if i == 0 && v.Count > 0 {
 			a.Keys = 1
 			a.LiveBytes = bytes
 		} else {
 			a.HistoryBytes += bytes
 		}
-		if v.modRevision > since {
+		if v.Mod > since {
 			a.RecentWrites++
 		}
 	}

@@ -39,7 +39,7 @@ func (s *State) LeaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, 
 	delete(s.leases, r.GetID())
 	w := s.begin()
 	for _, v := range within(s.current, nil, []byte{0}) {
-		if v.lease == r.GetID() {
+		if v.Lease == r.GetID() {
 			w.write(&version{key: v.key})
 		}
 	}

@@ -117,7 +117,7 @@ func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
 	requireLeaseKeys := func(k requirementKind, lease int64) {
 		require(needUser, nil, nil)
 		for _, v := range s.current {
-			if v.lease == lease && lease != 0 {
+			if v.Lease == lease && lease != 0 {
 				require(k, []byte(v.key), nil)
 			}
 		}
@@ -176,7 +176,7 @@ func (s *State) requirements(c Caller, m proto.Message) (all []requirement) {
 	case *pb.LeaseLeasesRequest:
 		require(needUser, nil, nil)
 		for _, v := range s.current {
-			if v.lease != 0 {
+			if v.Lease != 0 {
 				require(needRead, []byte(v.key), nil)
 			}
 		}

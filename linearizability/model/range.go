@@ -52,8 +52,8 @@ func (s *State) rangeAt(r *pb.RangeRequest, newest int64) (*pb.RangeResponse, er
 func filtered(versions []*version, r *pb.RangeRequest) []*version {
 	var kept []*version
 	for _, v := range versions {
-		if between(v.modRevision, r.GetMinModRevision(), r.GetMaxModRevision()) &&
-			between(v.createRevision, r.GetMinCreateRevision(), r.GetMaxCreateRevision()) {
+		if between(v.Mod, r.GetMinModRevision(), r.GetMaxModRevision()) &&
+			between(v.Create, r.GetMinCreateRevision(), r.GetMaxCreateRevision()) {
 			kept = append(kept, v)
 		}
 	}
@@ -71,13 +71,13 @@ func sorted(versions []*version, r *pb.RangeRequest) []*version {
 	by := &byTarget{versions: slices.Clone(versions)}
 	switch r.GetSortTarget() {
 	case pb.RangeRequest_VERSION:
-		by.less = func(a, b *version) bool { return a.version < b.version }
+		by.less = func(a, b *version) bool { return a.Count < b.Count }
 	case pb.RangeRequest_CREATE:
-		by.less = func(a, b *version) bool { return a.createRevision < b.createRevision }
+		by.less = func(a, b *version) bool { return a.Create < b.Create }
 	case pb.RangeRequest_MOD:
-		by.less = func(a, b *version) bool { return a.modRevision < b.modRevision }
+		by.less = func(a, b *version) bool { return a.Mod < b.Mod }
 	case pb.RangeRequest_VALUE:
-		by.less = func(a, b *version) bool { return bytes.Compare(a.value, b.value) < 0 }
+		by.less = func(a, b *version) bool { return bytes.Compare(a.Value, b.Value) < 0 }
 	default:
 		by.less = func(a, b *version) bool { return a.key < b.key }
 	}

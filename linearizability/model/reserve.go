@@ -137,7 +137,7 @@ func (s *State) refundReserves(compacted int64) {
 // storedBytes returns the size of a key in this version.
 func (v *version) storedBytes() int64 {
 	bytes := int64(proto.Size(v.keyValue()))
-	if v.lease != 0 {
+	if v.Lease != 0 {
 		bytes += leasedKeyBytes + int64(len(v.key))
 	}
 	return bytes

@@ -38,12 +38,8 @@ const (
 
 // version is one immutable version of a key.
 type version struct {
-	key            string
-	value          []byte
-	createRevision int64
-	modRevision    int64
-	version        int64 // 1 when the key is created; 0 for a deletion
-	lease          int64
+	key string
+	Content
 }
 
 // State is the replicated state after some prefix of the log.
@@ -168,10 +164,10 @@ func toMessage[M proto.Message](m M, err error) (proto.Message, error) {
 func (s *State) versionsAt(revision int64) []*version {
 	live := map[string]*version{}
 	for _, v := range s.history {
-		if v.modRevision > revision {
+		if v.Mod > revision {
 			break
 		}
-		if v.version == 0 {
+		if v.Count == 0 {
 			delete(live, v.key)
 		} else {
 			live[v.key] = v
@@ -193,7 +189,7 @@ func (s *State) write(v *version) {
 	s.history = append(s.history, v)
 	i, found := s.position(v.key)
 	switch {
-	case v.version == 0:
+	case v.Count == 0:
 		s.current = slices.Delete(s.current, i, i+1)
 	case found:
 		s.current[i] = v
@@ -237,11 +233,11 @@ func inRange(k string, key, end []byte) bool {
 func (v *version) keyValue() *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
 		Key:            []byte(v.key),
-		Value:          slices.Clip(v.value),
-		CreateRevision: v.createRevision,
-		ModRevision:    v.modRevision,
-		Version:        v.version,
-		Lease:          v.lease,
+		Value:          slices.Clip(v.Value),
+		CreateRevision: v.Create,
+		ModRevision:    v.Mod,
+		Version:        v.Count,
+		Lease:          v.Lease,
 	}
 }
 

@@ -1,9 +1,6 @@
 package model
 
 import (
-	"bytes"
-	"cmp"
-
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -127,40 +124,12 @@ func (w *writeTxn) applyOp(op *pb.RequestOp, nested *branch) *pb.ResponseOp {
 func (s *State) evalCompare(c *pb.Compare) bool {
 	versions := within(s.current, c.GetKey(), c.GetRangeEnd())
 	if len(versions) == 0 {
-		return c.GetTarget() != pb.Compare_VALUE && satisfies(&version{}, c)
+		return c.GetTarget() != pb.Compare_VALUE && new(Content).Satisfies(c)
 	}
 	for _, v := range versions {
-		if !satisfies(v, c) {
+		if !v.Satisfies(c) {
 			return false
 		}
 	}
-	return true
-}
-
-func satisfies(v *version, c *pb.Compare) bool {
-	var order int
-	switch c.GetTarget() {
-	case pb.Compare_VALUE:
-		order = bytes.Compare(v.value, c.GetValue())
-	case pb.Compare_CREATE:
-		order = cmp.Compare(v.createRevision, c.GetCreateRevision())
-	case pb.Compare_MOD:
-		order = cmp.Compare(v.modRevision, c.GetModRevision())
-	case pb.Compare_VERSION:
-		order = cmp.Compare(v.version, c.GetVersion())
-	case pb.Compare_LEASE:
-		order = cmp.Compare(v.lease, c.GetLease())
-	}
-	switch c.GetResult() {
-	case pb.Compare_EQUAL:
-		return order == 0
-	case pb.Compare_NOT_EQUAL:
-		return order != 0
-	case pb.Compare_GREATER:
-		return order > 0
-	case pb.Compare_LESS:
-		return order < 0
-	}
-	// In etcd, an unknown operator always holds.
 	return true
 }

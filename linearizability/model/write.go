@@ -80,7 +80,7 @@ func (w *writeTxn) revision() int64 {
 
 func (w *writeTxn) write(v *version) {
 	w.wrote = true
-	v.modRevision = w.revision()
+	v.Mod = w.revision()
 	w.s.write(v)
 }
 
@@ -100,18 +100,11 @@ func (w *writeTxn) put(r *pb.PutRequest) *pb.PutResponse {
 // nextVersion returns the version that a put creates at a revision. old is the previous one, or
 // nil.
 func nextVersion(r *pb.PutRequest, old *version, revision int64) *version {
-	v := &version{key: string(r.GetKey()), value: r.GetValue(), lease: r.GetLease(), createRevision: revision, modRevision: revision, version: 1}
+	var before *Content
 	if old != nil {
-		v.createRevision = old.createRevision
-		v.version = old.version + 1
-		if r.GetIgnoreValue() {
-			v.value = old.value
-		}
-		if r.GetIgnoreLease() {
-			v.lease = old.lease
-		}
+		before = &old.Content
 	}
-	return v
+	return &version{key: string(r.GetKey()), Content: AfterPut(r, before, revision)}
 }
 
 func (w *writeTxn) deleteRange(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {

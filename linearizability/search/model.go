@@ -2,12 +2,13 @@ package search
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/detcd/detcd/linearizability/model"
 )
 
 // execution applies one step to the model. Its methods return nil if the response fits.
@@ -73,19 +74,11 @@ func (e *execution) put(r *pb.PutRequest, resp *pb.PutResponse) *mismatch {
 		return e.mismatch(func() string { return "A put keeps a part of a key that does not exist." },
 			e.needPut(r.GetKey()))
 	}
-	revision := e.step.revision
-	v := &version{key: r.GetKey(), value: r.GetValue(), lease: r.GetLease(),
-		create: revision, mod: revision, count: 1, previous: old}
+	var before *model.Content
 	if old != nil {
-		v.create = old.create
-		v.count = old.count + 1
-		if r.GetIgnoreValue() {
-			v.value = old.value
-		}
-		if r.GetIgnoreLease() {
-			v.lease = old.lease
-		}
+		before = &old.Content
 	}
+	v := &version{key: r.GetKey(), Content: model.AfterPut(r, before, e.step.revision), previous: old}
 	e.now.keys.Set(v)
 	e.now.changes = append(e.now.changes, change{v.key, v})
 	return nil
@@ -123,7 +116,7 @@ func (e *execution) remove(versions []*version) {
 func (e *execution) revoke(lease int64) *mismatch {
 	var attached []*version
 	for v := range e.now.within(nil, allKeys) {
-		if v.lease == lease && lease != 0 {
+		if v.Lease == lease && lease != 0 {
 			attached = append(attached, v)
 		}
 	}
@@ -133,11 +126,11 @@ func (e *execution) revoke(lease int64) *mismatch {
 	}
 	v := attached[0]
 	n := e.needAny(v.key)
-	n.after = v.mod
+	n.after = v.Mod
 	n.lease = lease
 	return e.mismatch(func() string {
 		return fmt.Sprintf("%s outlives its lease.", e.format(v.keyValue()))
-	}, n).about(e.writers[v.mod])
+	}, n).about(e.writers[v.Mod])
 }
 
 // compare checks a transaction's verdict. Even nested compares see the state before the step.
@@ -164,38 +157,11 @@ func (e *execution) evaluate(c *pb.Compare) (bool, *version) {
 	empty := true
 	for v := range e.before.within(c.GetKey(), c.GetRangeEnd()) {
 		empty = false
-		if !satisfies(v, c) {
+		if !v.Satisfies(c) {
 			return false, v
 		}
 	}
-	return !empty || c.GetTarget() != pb.Compare_VALUE && satisfies(&version{}, c), nil
-}
-
-func satisfies(v *version, c *pb.Compare) bool {
-	var order int
-	switch c.GetTarget() {
-	case pb.Compare_VALUE:
-		order = bytes.Compare(v.value, c.GetValue())
-	case pb.Compare_CREATE:
-		order = cmp.Compare(v.create, c.GetCreateRevision())
-	case pb.Compare_MOD:
-		order = cmp.Compare(v.mod, c.GetModRevision())
-	case pb.Compare_VERSION:
-		order = cmp.Compare(v.count, c.GetVersion())
-	case pb.Compare_LEASE:
-		order = cmp.Compare(v.lease, c.GetLease())
-	}
-	switch c.GetResult() {
-	case pb.Compare_EQUAL:
-		return order == 0
-	case pb.Compare_NOT_EQUAL:
-		return order != 0
-	case pb.Compare_GREATER:
-		return order > 0
-	case pb.Compare_LESS:
-		return order < 0
-	}
-	return true // as in etcd
+	return !empty || c.GetTarget() != pb.Compare_VALUE && new(model.Content).Satisfies(c), nil
 }
 
 // matchKeys checks that each key of a response is current.

@@ -78,7 +78,7 @@ func (e *execution) needPutAt(key []byte, revision int64) need {
 
 // needDeletion is the need to delete a version.
 func (e *execution) needDeletion(v *version) need {
-	return need{key: v.key, after: v.mod, until: e.revision(), kind: aDeletion, lease: v.lease}
+	return need{key: v.key, after: v.Mod, until: e.revision(), kind: aDeletion, lease: v.Lease}
 }
 
 // needAnyIn returns the needs for a write to any key in a range.
@@ -98,22 +98,22 @@ func (e *execution) needVersion(key []byte, v *version, kv *mvccpb.KeyValue) nee
 	switch {
 	case kv == nil:
 		return e.needDeletion(v)
-	case v == nil || v.mod != kv.ModRevision:
+	case v == nil || v.Mod != kv.ModRevision:
 		return e.needPutAt(key, kv.ModRevision)
-	case v.create < kv.CreateRevision:
-		for v != nil && v.mod > kv.CreateRevision {
+	case v.Create < kv.CreateRevision:
+		for v != nil && v.Mod > kv.CreateRevision {
 			v = v.previous
 		}
-		if v == nil || v.mod != kv.CreateRevision {
+		if v == nil || v.Mod != kv.CreateRevision {
 			return e.needPutAt(key, kv.CreateRevision)
 		}
 		n := e.needDeletion(v.previous)
-		n.until = v.mod - 1
+		n.until = v.Mod - 1
 		return n
-	case v.create > kv.CreateRevision && (!conditional || e.writers[kv.CreateRevision] == nil):
+	case v.Create > kv.CreateRevision && (!conditional || e.writers[kv.CreateRevision] == nil):
 		return e.needPutAt(key, kv.CreateRevision)
-	case v.create == kv.CreateRevision && v.count < kv.Version:
-		return need{key: key, after: v.create, until: v.mod - 1, kind: aPut}
+	case v.Create == kv.CreateRevision && v.Count < kv.Version:
+		return need{key: key, after: v.Create, until: v.Mod - 1, kind: aPut}
 	}
 	n := e.needAny(key)
 	if !conditional {
@@ -135,7 +135,7 @@ func (e *execution) writerOf(v *version) *step {
 	if v == nil {
 		return nil
 	}
-	return e.writers[v.mod]
+	return e.writers[v.Mod]
 }
 
 // wrongKey is the mismatch of a response that shows kv in place of v. Either may be nil.
@@ -146,7 +146,7 @@ func (e *execution) wrongKey(key []byte, v *version, kv *mvccpb.KeyValue) *misma
 			shown = e.format(kv)
 		}
 		kind := "Wrong key"
-		if v != nil && kv.GetModRevision() < v.mod {
+		if v != nil && kv.GetModRevision() < v.Mod {
 			kind = "Lost write or stale read"
 		}
 		return fmt.Sprintf("%s: a response of revision %d shows %s, but the writes leave %s.",
@@ -156,7 +156,7 @@ func (e *execution) wrongKey(key []byte, v *version, kv *mvccpb.KeyValue) *misma
 	m.about(e.writerOf(v))
 	if kv != nil {
 		m.about(e.writers[kv.ModRevision])
-		if v != nil && v.create != kv.CreateRevision {
+		if v != nil && v.Create != kv.CreateRevision {
 			m.about(e.writers[kv.CreateRevision])
 		}
 	}
@@ -173,7 +173,7 @@ func (e *execution) wrongCount(key, end []byte, found []*version, count int64) *
 		var newest int64
 		for _, v := range found {
 			m.needs = append(m.needs, e.needDeletion(v))
-			newest = max(newest, v.mod)
+			newest = max(newest, v.Mod)
 		}
 		return m.about(e.writers[newest])
 	}

@@ -43,8 +43,8 @@ func (e *execution) selects(found []*version, r *pb.RangeRequest, resp *pb.Range
 		return len(kvs) == 0
 	}
 	found = slices.DeleteFunc(found, func(v *version) bool {
-		return !between(v.mod, r.GetMinModRevision(), r.GetMaxModRevision()) ||
-			!between(v.create, r.GetMinCreateRevision(), r.GetMaxCreateRevision())
+		return !between(v.Mod, r.GetMinModRevision(), r.GetMaxModRevision()) ||
+			!between(v.Create, r.GetMinCreateRevision(), r.GetMaxCreateRevision())
 	})
 	limited := r.GetLimit() > 0 && r.GetLimit() < int64(len(found))
 	length := len(found)
@@ -98,13 +98,13 @@ func sortOrder(r *pb.RangeRequest) func(a, b *version) int {
 		}
 		switch r.GetSortTarget() {
 		case pb.RangeRequest_VERSION:
-			return cmp.Compare(a.count, b.count)
+			return cmp.Compare(a.Count, b.Count)
 		case pb.RangeRequest_CREATE:
-			return cmp.Compare(a.create, b.create)
+			return cmp.Compare(a.Create, b.Create)
 		case pb.RangeRequest_MOD:
-			return cmp.Compare(a.mod, b.mod)
+			return cmp.Compare(a.Mod, b.Mod)
 		case pb.RangeRequest_VALUE:
-			return bytes.Compare(a.value, b.value)
+			return bytes.Compare(a.Value, b.Value)
 		}
 		return bytes.Compare(a.key, b.key)
 	}

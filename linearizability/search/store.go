@@ -6,6 +6,8 @@ import (
 
 	"github.com/tidwall/btree"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/detcd/detcd/linearizability/model"
 )
 
 // store is the state of porcupine's model: the live keys, with their revisions. A write copies it,
@@ -20,8 +22,8 @@ type store struct {
 
 // version is an immutable version of a key.
 type version struct {
-	key, value                []byte
-	create, mod, count, lease int64
+	key []byte
+	model.Content
 	// previous is nil if this version created the key.
 	previous *version
 }
@@ -67,8 +69,8 @@ func inRange(k, key, end []byte) bool {
 }
 
 func (v *version) keyValue() *mvccpb.KeyValue {
-	return &mvccpb.KeyValue{Key: v.key, Value: v.value, CreateRevision: v.create,
-		ModRevision: v.mod, Version: v.count, Lease: v.lease}
+	return &mvccpb.KeyValue{Key: v.key, Value: v.Value, CreateRevision: v.Create,
+		ModRevision: v.Mod, Version: v.Count, Lease: v.Lease}
 }
 
 // is reports whether kv shows this version, which may be nil. With keys_only, kv has no value, and
@@ -77,7 +79,7 @@ func (v *version) is(kv *mvccpb.KeyValue, keysOnly bool) bool {
 	if v == nil || kv == nil {
 		return v == nil && kv == nil
 	}
-	return bytes.Equal(v.key, kv.Key) && v.create == kv.CreateRevision && v.mod == kv.ModRevision &&
-		v.count == kv.Version && (keysOnly || bytes.Equal(v.value, kv.Value)) &&
-		(v.lease == kv.Lease || keysOnly && kv.Lease == 0)
+	return bytes.Equal(v.key, kv.Key) && v.Create == kv.CreateRevision && v.Mod == kv.ModRevision &&
+		v.Count == kv.Version && (keysOnly || bytes.Equal(v.Value, kv.Value)) &&
+		(v.Lease == kv.Lease || keysOnly && kv.Lease == 0)
 }

@@ -1,5 +1,5 @@
 // Package searchtest generates the histories of a correct cluster. Its responses come from package
-// model, which shares no code with package search.
+// model, which shares only the rules of a put and a compare with package search.
 package searchtest
 
 import (

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -130,6 +131,9 @@ func saveHistory(file *os.File, recording *linearizability.Recording) error {
 
 func (a *app) checkSavedHistory(path string) error {
 	progress := a.startProgress(func() string { return "reading the history" })
+	if os.Getenv("GOGC") == "" { // the parser's garbage would double the memory of a long history
+		defer debug.SetGCPercent(debug.SetGCPercent(25))
+	}
 	recording, err := loadHistory(path)
 	progress.stop()
 	if err != nil {

@@ -138,7 +138,9 @@ type checker struct {
 
 	// replayed is the number of segments that fit, with the current guesses.
 	replayed int
-	guesses  []*step
+	// collected is the value of replayed at the last garbage collection.
+	collected int
+	guesses   []*step
 	// reuse lets a write of unknown outcome take effect more than once: see search.
 	reuse     bool
 	stepsLeft int

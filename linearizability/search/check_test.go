@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -226,8 +227,10 @@ func TestCheck_DecidesLongHistories(t *testing.T) {
 func BenchmarkCheck(b *testing.B) {
 	for _, watch := range []bool{false, true} {
 		b.Run(fmt.Sprint("watch=", watch), func(b *testing.B) {
+			percent := debug.SetGCPercent(20) // the generator's garbage is not the subject
 			h := searchtest.Generate(1, searchtest.Config{Operations: 1_000_000, Clients: 20, Keys: 8,
 				Unknown: 0.01, Watch: watch}).History
+			debug.SetGCPercent(percent)
 			for b.Loop() {
 				if got := verdict(check(b, h)); got != "pass" {
 					b.Fatal(got)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 	"maps"
+	"runtime"
 	"slices"
 
 	"github.com/anishathalye/porcupine"
@@ -106,6 +107,10 @@ func (c *checker) solve() *refutation {
 
 func (c *checker) exhausted() bool { return c.stepsLeft < 0 || c.ctx.Err() != nil }
 
+// segmentsPerCollection bounds the garbage of a very long history. Porcupine leaves much, and the
+// runtime would let it grow as large as the history itself.
+const segmentsPerCollection = 2048
+
 // replay runs porcupine on the remaining segments, up to the first mismatch.
 func (c *checker) replay() *mismatch {
 	for c.replayed < len(c.segments) {
@@ -120,6 +125,10 @@ func (c *checker) replay() *mismatch {
 		c.replayed++
 		if c.replayed < len(c.segments) {
 			c.segments[c.replayed].start = end
+		}
+		if c.replayed >= c.collected+segmentsPerCollection {
+			c.collected = c.replayed
+			runtime.GC()
 		}
 	}
 	return nil

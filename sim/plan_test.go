@@ -83,12 +83,15 @@ func TestReadPlan_NamesTheLineThatIsWrong(t *testing.T) {
 
 		"set Floods true\nset Node.MaxPendingRequests 1000": "a flood brings its own bounds",
 
-		"1s client on=m1 PutRequest":     `a client has no word "on": use who, at`,
-		"1s client back=soon PutRequest": "back: time: invalid duration",
-		"1s crash who=m1 who=m2":         "given twice",
-		"1s crash who=":                  "needs a value",
-		"-1s crash":                      "a line begins with",
-		"\ufeffwith nothing\r\n":         "a run has no part",
+		"1s client on=m1 PutRequest":      `a client has no word "on": use who, at`,
+		"1s client back=soon PutRequest":  "back: time: invalid duration",
+		"1s client who=m1 PutRequest":     "who=m1 is no client",
+		"1s client behind=x RangeRequest": "behind= needs a number",
+		"1s client echo=true PutRequest":  "echo takes no value",
+		"1s crash who=m1 who=m2":          "given twice",
+		"1s crash who=":                   "needs a value",
+		"-1s crash":                       "a line begins with",
+		"\ufeffwith nothing\r\n":          "a run has no part",
 
 		"# a comment\rwith nothing": "a run has no part",
 	} {
@@ -286,6 +289,14 @@ func TestPlan_AFaultThatDidNothingIsReported(t *testing.T) {
 		if r.Failure != nil || len(r.Warnings) != 1 || !strings.HasPrefix(r.Warnings[0], want) {
 			t.Errorf("%q: %s with the warnings %q", text, r.Line(), r.Warnings)
 		}
+	}
+}
+
+func TestPlan_ARequestThatWasNotSentIsReported(t *testing.T) {
+	r := simulateText(t, "3s client lost-back PutRequest key:\"a\"\n4s client PutRequest key:\"b\"")
+	if r.Failure != nil || len(r.Warnings) != 1 ||
+		!strings.Contains(r.Warnings[0], `key:"b": the request was not sent`) {
+		t.Errorf("%s with the warnings %q", r.Line(), r.Warnings)
 	}
 }
 

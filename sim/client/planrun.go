@@ -21,6 +21,7 @@ func (c *Client) followsPlan() bool { return c.plannable && c.Run.Plan != nil }
 // sendPlanned sends a planned request, as soon as the previous one has ended.
 func (c *Client) sendPlanned(e *plan.Event) {
 	r := c.Run
+	r.Audit.Due(e)
 	if c.Op >= 0 {
 		c.plannedQueue = append(c.plannedQueue, e)
 		return

@@ -20,6 +20,8 @@ type use struct {
 	// members is how many there have been up to the event, or 0 if the run has not reached it.
 	members  int
 	injected bool
+	// due is set for a request whose time has come.
+	due bool
 	// asked are the choices that the fault has made. Other words of its line exclude the excluded.
 	asked, excluded []string
 }
@@ -39,6 +41,9 @@ func (a *Audit) of(e *Event) *use {
 
 // Reached records that the run has come to an event, after it has had so many members.
 func (a *Audit) Reached(e *Event, members int) { a.of(e).members = members }
+
+// Due records that a request's time has come. Reached follows once its client sends it.
+func (a *Audit) Due(e *Event) { a.of(e).due = true }
 
 // Injected records that a fault has found its target.
 func (a *Audit) Injected(e *Event) { a.of(e).injected = true }
@@ -77,6 +82,9 @@ func (a *Audit) Finish(members int) Findings {
 			}
 		}
 		switch {
+		case u.due && u.members == 0:
+			f.warn(e, "the request was not sent before the fault phase ended: "+
+				"use a client that is not waiting for a response, or raise `set FaultPhase`")
 		case e.What == ClientEvent || e.At == Never || u.injected:
 		case u.members == 0:
 			f.warn(e, "the fault did nothing: the fault phase had ended, or the setup excludes it")

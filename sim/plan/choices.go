@@ -6,17 +6,23 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/detcd/detcd/sim/workload"
 )
 
 // RestName names the choice that holds the random state for an event's unnamed draws.
 const RestName = "chance"
 
-// clientWords are the choices of a ClientEvent, which package client explains. clientTimes are those
-// that are durations.
+// clientWords are the choices of a ClientEvent, which package client explains. Some take a
+// duration or a number, and some no value.
 var (
-	clientTimes = []string{"there", "back", "for"}
-	clientWords = append([]string{"who", "at", "lost-there", "lost-back", "echo", "behind",
-		"held", "former", "watch", "opened", "packs", "member", "added", RestName}, clientTimes...)
+	clientTimes   = []string{"there", "back", "for"}
+	clientNumbers = []string{"behind", "former", "added"}
+	clientFlags   = []string{"lost-there", "lost-back", "echo", "held"}
+	clientWords   = slices.Concat([]string{"who", "at", "watch", "opened", "packs", "member", RestName},
+		clientTimes, clientNumbers, clientFlags)
 )
 
 // checkChoice refuses a choice that the event would ignore. Audit checks the words of a fault.
@@ -32,6 +38,25 @@ func (e *Event) checkChoice(name, value string) error {
 	case slices.Contains(clientTimes, name):
 		if _, err := time.ParseDuration(value); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
+		}
+	case slices.Contains(clientNumbers, name):
+		if _, err := strconv.ParseInt(value, 10, 64); err != nil {
+			return fmt.Errorf("%s= needs a number, not %q", name, value)
+		}
+	case slices.Contains(clientFlags, name) && value != Yes:
+		return fmt.Errorf("%s takes no value: write it alone, or omit it", name)
+	}
+	return nil
+}
+
+// checkClient refuses a key-value request of a named client, which Client would take for client 0.
+// Only watchers and operators have names.
+func (e *Event) checkClient() error {
+	switch e.Request.(type) {
+	case *pb.PutRequest, *pb.RangeRequest, *pb.DeleteRangeRequest, *pb.TxnRequest, workload.Streamed:
+		if who := e.Value("who"); who != "" && who != strconv.Itoa(e.Client()) {
+			return fmt.Errorf("who=%s is no client: use a number from 0 to %d, and at= for the member",
+				who, maxClients-1)
 		}
 	}
 	return nil

@@ -294,7 +294,7 @@ func (p *Plan) parseLine(line string, known Names) error {
 		err = errors.New("a client needs a request")
 	}
 	p.Events = append(p.Events, e)
-	return err
+	return cmp.Or(err, e.checkClient())
 }
 
 // Sort stably sorts the events by time.

@@ -97,8 +97,8 @@ func (l *checkLoad) connect(config *clientv3.Config) error {
 	return cmp.Or(err, errors.New("no endpoint is given"))
 }
 
-// run loads the cluster for a duration or until ctx ends, and then deletes the keys. It returns what
-// the load has left unchecked, if anything, and the error of the deletion.
+// run loads the cluster for a duration or until ctx ends, and then deletes the keys. It returns
+// what the load has left unchecked, if anything, and the error of the deletion.
 func (l *checkLoad) run(
 	ctx context.Context, clients int, duration time.Duration,
 ) (gap string, cleanupErr error) {

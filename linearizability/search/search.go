@@ -109,7 +109,7 @@ func (c *checker) exhausted() bool { return c.stepsLeft < 0 || c.ctx.Err() != ni
 
 // segmentsPerCollection bounds the garbage of a very long history. Porcupine leaves much, and the
 // runtime would let it grow as large as the history itself.
-const segmentsPerCollection = 2048
+const segmentsPerCollection = 4096
 
 // replay runs porcupine on the remaining segments, up to the first mismatch.
 func (c *checker) replay() *mismatch {

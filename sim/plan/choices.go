@@ -21,8 +21,8 @@ var (
 	clientTimes   = []string{"there", "back", "for"}
 	clientNumbers = []string{"behind", "former", "added"}
 	clientFlags   = []string{"lost-there", "lost-back", "echo", "held"}
-	clientWords   = slices.Concat([]string{"who", "at", "watch", "opened", "packs", "member", RestName},
-		clientTimes, clientNumbers, clientFlags)
+	clientWords   = slices.Concat([]string{"who", "at", "watch", "opened", "packs", "member",
+		RestName}, clientTimes, clientNumbers, clientFlags)
 )
 
 // checkChoice refuses a choice that the event would ignore. Audit checks the words of a fault.

@@ -116,10 +116,11 @@ func (m *Member) releaseResponses(messages []*raftpb.Message) []*raftpb.Message 
 // waitsForWAL reports whether a response must follow the write that Raft has attached it to.
 func (m *Member) waitsForWAL(r *raftpb.Message) bool {
 	switch {
-	case r.GetType() == raftpb.MsgPreVoteResp && !m.log.Stalled():
-		// A busy disk must not delay an election. A stalled WAL holds pre-votes back, as in etcd:
-		// the vote would not follow in time, and the failed election would depose a candidate
-		// that can win.
+	case m.log.Stalled():
+		// As in etcd. A vote would not follow its pre-vote in time, and the failed election would
+		// depose a candidate that can win. Resent entries could not be applied.
+		return true
+	case r.GetType() == raftpb.MsgPreVoteResp: // a busy disk must not delay an election
 		markPreVote.Hit()
 		return false
 	case r.GetType() == raftpb.MsgAppResp && r.GetReject():

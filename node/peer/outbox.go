@@ -15,6 +15,7 @@ var maxMergedBytes = mark.NewThreshold("peer.maxMergedBytes", 1, 256<<10)
 
 var (
 	markAppendsMerged = mark.New("two appends to a follower are merged")
+	markProbeDropped  = mark.New("an append is resent at most once in a tick")
 	markAcksMerged    = mark.New("an acknowledgement supersedes one that is not yet sent")
 	markAppendHeld    = mark.New("an append waits for the leader's WAL write or the next commit")
 )
@@ -43,6 +44,8 @@ type stream struct {
 	resend bool
 	// sentCommit and sentLast are the commit index and the last index of the last message sent.
 	sentCommit, sentLast uint64
+	// resent identifies the last append that was resent since the last tick.
+	resent struct{ term, index uint64 }
 	// used is set if a message was added since the last tick.
 	used bool
 }
@@ -74,12 +77,18 @@ func (o *Outbox) Add(msg *raftpb.Message) {
 		s.pending.Entries = append(s.pending.Entries, msg.GetEntries()...)
 		s.pending.Commit = msg.Commit
 		s.bytes += bytes
+	case bytes > 0 && s.resent.term == msg.GetTerm() && s.resent.index == msg.GetIndex():
+		// Raft repeats a probe at each heartbeat response, so at each read, until it is acknowledged.
+		markProbeDropped.Hit()
 	default:
 		o.sendPending(s)
 		msg.Entries = slices.Clip(msg.Entries) // the array belongs to Raft's log
 		s.pending = msg
 		s.bytes = bytes
 		s.resend = msg.GetIndex() < max(s.sentLast, msg.GetCommit())
+		if s.resend && bytes > 0 {
+			s.resent.term, s.resent.index = msg.GetTerm(), msg.GetIndex()
+		}
 	}
 }
 
@@ -109,6 +118,7 @@ func (o *Outbox) Tick() {
 	o.streams = slices.DeleteFunc(o.streams, unused)
 	for i := range o.streams {
 		o.streams[i].used = false
+		o.streams[i].resent.term = 0
 	}
 }
 

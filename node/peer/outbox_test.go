@@ -82,8 +82,11 @@ func TestOutbox(t *testing.T) {
 		{"held across ticks", []any{app(5, 6, 5), idle, app(6, 7, 5), busy, tick, tick, idle},
 			"app 5+6 commit 5 | | | | app 6+7 commit 5 |"},
 		{"a resend is not held",
-			[]any{app(5, 7, 4), idle, tick, app(5, 7, 4), busy, app(5, 7, 4), app(7, 8, 4), idle},
-			"app 5+6+7 commit 4 | | app 5+6+7 commit 4 | app 5+6+7+8 commit 4 |"},
+			[]any{app(5, 7, 4), idle, tick, app(5, 7, 4), app(7, 8, 4), busy},
+			"app 5+6+7 commit 4 | | app 5+6+7+8 commit 4 |"},
+		{"one resend in a tick",
+			[]any{app(5, 7, 4), idle, app(5, 7, 4), idle, app(5, 7, 4), idle, tick, app(5, 7, 4), idle},
+			"app 5+6+7 commit 4 | app 5+6+7 commit 4 | | | app 5+6+7 commit 4 |"},
 		{"a full message is not held", []any{app(5, 6, 5), idle, app(6, 10, 5), busy},
 			"app 5+6 commit 5 | app 6+7+8+9+10 commit 5 |"},
 	} {

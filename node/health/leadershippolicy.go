@@ -86,6 +86,8 @@ type leadershipPolicy struct {
 	// whole log was committed.
 	commit, received uint64
 	progressAt       port.Instant
+	// fastAt is when the leader last needed no slow voter.
+	fastAt port.Instant
 }
 
 // move is what a leader does at a tick. The zero value stays.
@@ -129,7 +131,7 @@ const byteTime = 4 * time.Microsecond
 // inNewTerm returns the state with which a term begins.
 func (t leadershipPolicy) inNewTerm(now port.Instant) leadershipPolicy {
 	return leadershipPolicy{transfers: t.transfers, stepDowns: t.stepDowns, commit: t.commit,
-		progressAt: now}
+		progressAt: now, fastAt: now}
 }
 
 var markNoneBetter = mark.Rare("a stalled or full leader finds no better member")
@@ -144,7 +146,10 @@ func (t leadershipPolicy) next(l *leadership) (leadershipPolicy, move) {
 	own := l.self.leaderPenalty()
 	stuck := l.now.Sub(t.progressAt) > stuckTimeouts*l.election+t.queueing
 	lacksSpace := l.needsLowVoter()
-	slow := l.needsSlowVoter()
+	if !l.needsSlowVoter() {
+		t.fastAt = l.now
+	}
+	slow := l.now.Sub(t.fastAt) > stuckTimeouts*l.election // longer than one peak is reported
 	troubled := own > avoids || stuck || lacksSpace || slow
 	t.transferred = t.transferred && troubled
 	wantsOut := troubled || own == avoids && l.successor(l.isPreferred) != nil
@@ -231,14 +236,11 @@ func (l *leadership) successor(eligible func(*follower) bool) (best *follower) {
 }
 
 func (l *leadership) hasFastDisk(f *follower) bool {
-	return f.walLatency <= max(slowWAL(l.election), l.self.walLatency)
+	return f.walLatency <= max(l.election/2, l.self.walLatency)
 }
 
-// slowWAL is the latency above which a WAL counts as slow.
-func slowWAL(election time.Duration) time.Duration { return election / 2 }
-
-// needsSlowVoter reports that each quorum that the leader hears has a slow WAL, and that it misses
-// a voter that another leader may reach.
+// needsSlowVoter reports that each quorum that the leader hears has a WAL that has recently
+// stalled, and that it misses a voter that another leader may reach.
 func (l *leadership) needsSlowVoter() bool {
 	voters, heard, fast := 0, 0, 0
 	count := func(f *follower, fresh bool) {
@@ -246,7 +248,7 @@ func (l *leadership) needsSlowVoter() bool {
 		if fresh {
 			heard++
 		}
-		if fresh && f.walLatency <= slowWAL(l.election) {
+		if fresh && f.walLatency < l.election {
 			fast++
 		}
 	}

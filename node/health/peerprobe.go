@@ -102,5 +102,5 @@ func (m *Monitor) probeFlags(now port.Instant) flags {
 	return probed.when(now.Sub(m.peerProbe.since) >= probeTimeouts*timeout) |
 		otherQuorum.when(reaches(0, maxWALTimeouts*timeout)) |
 		otherQuorumHasSpace.when(reaches(lowOnDisk, maxWALTimeouts*timeout)) |
-		otherQuorumIsFast.when(reaches(lowOnDisk, slowWAL(timeout)/2))
+		otherQuorumIsFast.when(reaches(lowOnDisk, timeout/2))
 }

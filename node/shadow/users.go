@@ -107,8 +107,8 @@ var errUnprotected = errors.New("no keys are copied, as the source has enabled a
 // the source has authentication, a deleted user must not see its later writes.
 func (l *Leader) refreshChangedUsers(step uint64, authEnabled bool, done func(error)) {
 	l.refreshUsers(step, func(err error) {
-		if err == nil || errors.Is(err, errRetry) {
-			done(err)
+		if err == nil {
+			done(nil)
 			return
 		}
 		l.setRootOnly(authEnabled, func(error) { done(err) }) // the next round retries

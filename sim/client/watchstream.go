@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -209,7 +210,7 @@ func (s *watchStream) onFinished(err error) {
 // replacesCancel reports whether the stream of a clientv3 ends where others would lose a watch.
 func (s *watchStream) replacesCancel(err error) bool {
 	reason := status.Convert(err).Message()
-	lostAccess := err == watch.ErrReauthenticate || err == rpctypes.ErrGRPCPermissionDenied
+	lostAccess := err == watch.ErrReauthenticate || status.Code(err) == codes.PermissionDenied
 	return s.link.caller.Retries && (lostAccess && s.watcher.Run.Setup.Users ||
 		s.To.ValuesDamaged && strings.Contains(reason, unreadableReason) ||
 		strings.Contains(reason, noMemoryReason)) // see onStepped

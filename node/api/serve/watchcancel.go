@@ -3,7 +3,6 @@ package serve
 import (
 	"hash/crc32"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -29,20 +28,21 @@ func (w *watchJob) authorizer(c *Call) func(*statemachine.View, []byte, []byte, 
 	if c.caller.ClientLibrary != call.GoLibrary {
 		return a.Authorize
 	}
-	var identified bool // otherwise the client may have a password that it has not used yet
+	var ranWithoutAuth bool // then the client may have a password that it has not used yet
 	return func(v *statemachine.View, key, end []byte, creating bool) error {
 		err := a.Authorize(v, key, end, creating)
 		if err == nil {
-			identified, _ = v.Auth()
+			on, _ := v.Auth()
+			ranWithoutAuth = ranWithoutAuth || !on
 			return nil
 		}
 		denied := func(key, end []byte) bool {
-			return a.Authorize(v, key, end, false) == rpctypes.ErrGRPCPermissionDenied
+			return status.Code(a.Authorize(v, key, end, false)) == codes.PermissionDenied
 		}
 		switch {
 		case creating && !(a.IdentityInvalid(v) && w.loginMayHelp(c)):
 			return err
-		case !creating && identified && w.stream.AllRanges(denied):
+		case !creating && !ranWithoutAuth && w.stream.AllRanges(denied):
 			markAllDenied.Hit()
 			c.Drain(err)
 		default:

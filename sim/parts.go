@@ -166,7 +166,7 @@ var disasters = []Part{
 	weightedPart(3, "second history", FaultPart, scenario.SecondHistory),
 	weightedPart(4, "first member", FaultPart, scenario.FirstMember),
 	weightedPart(3, "last ones", FaultPart, scenario.CorruptsMemoryOrLosesValue),
-	weightedPart(2, "wiped majority", FaultPart, scenario.WipedMajority),
+	weightedPart(2, "free damage", FaultPart, scenario.FreeDamage),
 	weightedPart(6, "sequel", FaultPart, scenario.SuccessorCluster),
 }
 

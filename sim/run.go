@@ -213,6 +213,9 @@ func (r *run) runPhases() {
 	if r.Setup.HasQuota() {
 		actor.AddQuotaOperator(r.Actors) // a plan may set a quota, and leave the operator out
 	}
+	if !scenario.OutlastsFaults(r.Run) {
+		return
+	}
 	if r.Setup.Kind != "" {
 		r.endFocused()
 		return
@@ -254,7 +257,9 @@ const busyRate = 50
 
 // injectFaults runs the fault phase, which ends with the workload.
 func (r *run) injectFaults() {
-	r.Advance(r.Setup.FaultPhase, r.Clients.HistoryFull)
+	r.Advance(r.Setup.FaultPhase, func() bool {
+		return r.Clients.HistoryFull() || r.Clients.Damage.Forked()
+	})
 	n := &r.Counts
 	n.FaultMillis = uint64(r.World.Now().Milliseconds())
 	n.IdleFaultMillis = n.FaultMillis

@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
 )
@@ -108,9 +109,10 @@ func (c command) fault() {
 	case "wipe-quorum":
 		c.r.Faults.Empty(c.replica(0), false)
 	case "wipe":
-		if !c.r.Faults.Wipe(c.replica(0), false) {
-			c.t.Fatal("it can't be wiped: a majority must still have what was acknowledged")
+		if c.r.Clients.Damage.IfWiped(c.replica(0)) != damage.Recovers {
+			c.t.Fatal("this wipe costs the quorum: use wipe-quorum")
 		}
+		c.r.Faults.Empty(c.replica(0), false)
 	default:
 		c.t.Fatalf("unknown command %s", c.name)
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // membershipOperator ("steward" in plans) adds, promotes, updates and removes voters and learners
-// during the fault phase. It makes no change that would leave too few intact voters.
+// during the fault phase. It seldom makes a change that would leave too few intact voters.
 type membershipOperator struct {
 	client.Connection
 	actors   *Actors
@@ -169,13 +169,13 @@ func (mo *membershipOperator) drawPeerURLs() []string {
 	return []string{"http://spot" + strconv.Itoa(mo.urlCount) + ".simulated:2380"}
 }
 
-// requestChange requests a membership change, if the cluster survives it. On success, the member
+// requestChange requests a membership change, if the ledger draws it. On success, the member
 // that memberID returns must have the role given by isVoter and isLearner, or be removed if both
 // are false. An id of 0 skips that check.
 func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID func(Resp) uint64, isVoter, isLearner bool) {
 	run := mo.Run
-	endChange, survivable := run.Damage.BeginChange(r)
-	if !survivable {
+	endChange, drawn := run.Damage.BeginChange(r)
+	if !drawn {
 		mo.retrySoon()
 		return
 	}

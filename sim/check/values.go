@@ -34,8 +34,8 @@ func Defective(s *cluster.Replica) bool {
 }
 
 // Large values are in files beside the snapshots. Once the WAL is truncated, such a file is the
-// member's only copy, and the member repairs a damaged value from a peer. So a run damages values
-// only on a minority, and never if the others may lack them.
+// member's only copy, and the member repairs a damaged value from a peer. So a run seldom damages
+// values on a majority.
 
 // ValuePrefix is the prefix of the names of value files.
 const ValuePrefix = "values-"

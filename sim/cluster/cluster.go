@@ -60,6 +60,8 @@ type Cluster struct {
 	Until time.Duration
 	// Without names an invariant that is not enforced.
 	Without string
+	// Excuses, unless nil, reports whether a violation is a documented result of the run's damage.
+	Excuses func(*Failure) bool
 	// Failure is the first violation of an invariant, or nil.
 	Failure *Failure
 

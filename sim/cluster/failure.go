@@ -32,7 +32,7 @@ func (c *Cluster) Fail(f *Failure) {
 		c.origin.Fail(f)
 		return
 	}
-	if c.Failure == nil && f.Invariant != c.Without {
+	if c.Failure == nil && f.Invariant != c.Without && (c.Excuses == nil || !c.Excuses(f)) {
 		f.Message = c.Named(f.Message)
 		f.Judged = c.Checking
 		f.At, f.Event = c.World.Now(), c.World.Count()
@@ -60,6 +60,7 @@ func (c *Cluster) Guarded(fn func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.Failure = nil
+			c.Excuses = nil
 			c.Fail(c.Panicked(p))
 		}
 	}()

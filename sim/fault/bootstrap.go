@@ -65,7 +65,7 @@ func PickEarlyWipe(in *Injector) {
 			}
 		}
 		in.Effects.After(d, func() {
-			in.Wipe(majority[0], true)
+			in.drawWipe(majority[0], true)
 			for _, s := range majority[1:] {
 				takeDown(s, false, rng.Duration(2*sec, 12*sec))
 			}

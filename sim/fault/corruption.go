@@ -14,16 +14,18 @@ import (
 // These faults damage the disks of a running member. The member finds the damage when it reads: for
 // a follower, for a client, in a scrub, or at its next start.
 
-// pickDamageTarget chooses a running member that the cluster can afford to lose, and records it as
-// corrupt. If there is none, it injects a crash instead, and returns nil.
+// pickDamageTarget chooses a running member, and records it as corrupt. If the draw spares that
+// member, it takes one that is corrupt already. If it spares all, it injects a crash instead, and
+// returns nil.
 func (i *injection) pickDamageTarget() *cluster.Replica {
 	drawn := i.runningMember("who")
 	if drawn == nil {
 		return nil
 	}
+	ledger := i.injector.ledger
 	for _, s := range append([]*cluster.Replica{drawn}, i.injector.Replicas...) {
 		eligible := (s == drawn || damage.Corrupt(s)) && s.Process != nil && !damage.Wiped(s)
-		if eligible && i.injector.ledger.MayDamage(s) {
+		if eligible && ledger.Draw(ledger.IfDamaged(s)) {
 			damage.RecordCorruption(s)
 			return s
 		}

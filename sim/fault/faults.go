@@ -1,6 +1,6 @@
 // Package fault injects the random faults of a simulated run. Each kind is a row of the table in
 // kinds.go, and only chooses a target and a time. sim/fault/effect owns and heals reversible
-// faults. sim/fault/damage admits an irreversible one only if the cluster must survive it.
+// faults. sim/fault/damage records the irreversible ones, and chooses the expected outcome.
 //
 // All code runs on the cluster's goroutine.
 package fault
@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/plan"
+	"github.com/detcd/detcd/sim/setup"
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
@@ -163,6 +164,7 @@ func (in *Injector) injectOnce(k *activeKind, planned *plan.Event) {
 // Freeze stops injecting faults. The active ones become permanent.
 func (in *Injector) Freeze() {
 	in.Healed = true
+	in.ledger.Sparing = setup.AlwaysSparing // a scenario states its own outcome
 	in.Effects.Freeze()
 	in.EndMidChange()
 	for _, s := range in.Replicas {

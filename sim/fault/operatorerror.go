@@ -113,7 +113,7 @@ func moveMemberDir(_ *Injector, s *cluster.Replica, _ *mistake, _ *prng.Source) 
 // removeDataDir deletes the data directory, or only member/. A separate WAL directory survives, and
 // may have all that the member needs.
 func removeDataDir(in *Injector, s *cluster.Replica, _ *mistake, rng *prng.Source) bool {
-	if !in.ledger.MayWipe(s) {
+	if !in.ledger.Draw(in.ledger.IfWiped(s)) {
 		return false
 	}
 	if s.Flags.WALDir == "" {

@@ -140,14 +140,24 @@ type nopCloseDir struct{ *datadir.Dir }
 // Close implements datadir.Opened.
 func (nopCloseDir) Close() error { return nil }
 
-// restoreToRevision builds a new data directory from the state at a revision, as `detcdutl restore`
-// does.
+// restoreToRevision follows the advice to restore the intact revisions.
 func restoreToRevision(s *cluster.Replica, m *mistake, match []string, _ error) bool {
-	from, walDir, to, tree := match[1], match[2], match[3], s.Host.Tree()
 	revision, err := strconv.ParseInt(match[4], 10, 64)
 	if m.onLoss == nil || err != nil {
 		return false
 	}
+	if err := RestoreToRevision(s, match[1], match[2], match[3], revision); err != nil {
+		s.Cluster.Failf("each way out that a message names helps", "%s: %s: %v", s.Name, match[0],
+			err)
+	}
+	m.onLoss(revision)
+	return true
+}
+
+// RestoreToRevision builds the data directory to from the state at a revision, as `detcdutl
+// restore` does. The member's next start uses it.
+func RestoreToRevision(s *cluster.Replica, from, walDir, to string, revision int64) error {
+	tree := s.Host.Tree()
 	snapshots := filepath.Join(from, datadir.MemberName, datadir.SnapshotName)
 	data := boot.Data(tree, from, walDir, cmp.Or(LogDir(s), freshPath(s, "no-log")), snapshots,
 		s.Logger())
@@ -157,7 +167,8 @@ func restoreToRevision(s *cluster.Replica, m *mistake, match []string, _ error) 
 		d, err := s.OpenDir(false)
 		return nopCloseDir{d}, err
 	}
-	err = Offline(s, func() error {
+	defer func() { s.Flags.DataDir = to }()
+	return Offline(s, func() error {
 		state, err := data.At(offline.RecoveryTarget{Revision: revision})
 		if err != nil {
 			return err
@@ -168,11 +179,4 @@ func restoreToRevision(s *cluster.Replica, m *mistake, match []string, _ error) 
 			return err
 		})
 	})
-	if err != nil {
-		s.Cluster.Failf("each way out that a message names helps", "%s: %s: %v", s.Name, match[0],
-			err)
-	}
-	s.Flags.DataDir = to
-	m.onLoss(revision)
-	return true
 }

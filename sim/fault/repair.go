@@ -56,19 +56,25 @@ func (in *Injector) repair(s *cluster.Replica, refusal error) {
 		return
 	}
 	in.AllowChanges()
+	needsNewDisk := false
 	switch {
 	case strings.Contains(refusal.Error(), "move the data directory away"):
-		in.replaceDisk(s) // as advised: the damage hides which history the data belongs to
-		refusal = nil
+		needsNewDisk = true // as advised: the damage hides which history the data belongs to
 	case boot.Repairable(s.Host.Tree(), refusal):
 	case damage.Wiped(s), lacksWAL(s) && errors.Is(refusal, membership.ErrBootstrapped):
 		refusal = nil
 	case errors.Is(refusal, wal.ErrIdentity), errors.Is(refusal, core.ErrStaleData),
 		errors.Is(refusal, datadir.ErrWALLocation): // the flag keeps data that may be intact
-		in.replaceDisk(s)
-		refusal = nil
+		needsNewDisk = true
 	default:
 		in.Failf("damage is named", "--repair-from-peers would ignore this refusal: %v", refusal)
+	}
+	if needsNewDisk {
+		if !in.ledger.HasQuorum() {
+			return // the runbook needs one, and this may be the last copy
+		}
+		in.replaceDisk(s)
+		refusal = nil
 	}
 	s.StartPlanned = true
 	var pause time.Duration
@@ -105,7 +111,7 @@ func (in *Injector) ReplaceDamagedDisks() (replaced bool) {
 	for _, s := range in.Present() {
 		switch {
 		case !damage.Corrupt(s):
-		case s.MayBeDamaged || check.Defective(s) || DisksOf(s).lostIncarnation > 0:
+		case HasDamagedFiles(s) || DisksOf(s).lostIncarnation > 0:
 			in.replaceDisk(s)
 			replaced = true
 		default:
@@ -113,6 +119,19 @@ func (in *Injector) ReplaceDamagedDisks() (replaced bool) {
 		}
 	}
 	return replaced
+}
+
+// HasDamagedFiles reports whether a fault has changed files that a member still has.
+func HasDamagedFiles(s *cluster.Replica) bool { return s.MayBeDamaged || check.Defective(s) }
+
+// RecordRepairs tells the ledger of the running members that have rewritten or deleted all their
+// damaged files.
+func (in *Injector) RecordRepairs() {
+	for _, s := range in.Present() {
+		if d := DisksOf(s); s.Process != nil && !HasDamagedFiles(s) && d.lostIncarnation == 0 {
+			damage.RecordRepair(s)
+		}
+	}
 }
 
 // addStaleDiskChecks checks that a member which has found its disks stale never starts on them

@@ -36,7 +36,7 @@ func injectWipe(in *Injector, f *injection) bool {
 	}
 	s, laggard := replicas[n], replicas[(n+1+next)%len(replicas)]
 	if wipeOnly {
-		return in.Wipe(s, powerLoss)
+		return in.drawWipe(s, powerLoss)
 	}
 	in.isolate(laggard, lag)
 	in.Effects.After(lag, func() {
@@ -44,7 +44,7 @@ func injectWipe(in *Injector, f *injection) bool {
 		if l == nil || l == s || l == laggard {
 			return
 		}
-		if in.Wipe(s, powerLoss) {
+		if in.drawWipe(s, powerLoss) {
 			takeDown(l, powerLoss, leaderDowntime)
 		}
 	})
@@ -57,7 +57,7 @@ func injectLearnerWipe(in *Injector, f *injection) bool {
 	powerLoss := f.boolean("power", 500)
 	for _, s := range in.Present() {
 		if s.Learner && s.Began {
-			return in.Wipe(s, powerLoss)
+			return in.drawWipe(s, powerLoss)
 		}
 	}
 	return false
@@ -74,16 +74,17 @@ func firstWithoutRequests(in *Injector, replicas []*cluster.Replica, n int) int 
 	return n
 }
 
-// Wipe empties a member's disks if the cluster must survive that, and reports whether it did.
-func (in *Injector) Wipe(s *cluster.Replica, powerLoss bool) bool {
-	allowed := DisksOf(s).mistake == nil && in.ledger.MayWipe(s)
-	if allowed {
+// drawWipe empties a member's disks, unless they are empty or the draw spares them. It reports
+// whether it did.
+func (in *Injector) drawWipe(s *cluster.Replica, powerLoss bool) bool {
+	drawn := !damage.Wiped(s) && s.Starts > 0 && !s.Gone && in.ledger.Draw(in.ledger.IfWiped(s))
+	if drawn {
 		in.Empty(s, powerLoss)
 	}
-	return allowed
+	return drawn
 }
 
-// Empty restarts a member on empty disks, whether or not the cluster can survive that.
+// Empty restarts a member on empty disks.
 func (in *Injector) Empty(s *cluster.Replica, powerLoss bool) {
 	in.Story.Highlight("%s's disks are wiped", s.Name)
 	s.Crash(powerLoss)
@@ -95,6 +96,7 @@ func (in *Injector) recordWipe(s *cluster.Replica, restore func()) {
 	d := DisksOf(s)
 	*d = Disks{Known: in.ledger.RecordWipe(s, restore), operatorRNG: d.operatorRNG}
 	s.MayBeDamaged = false
+	s.Flags.JoinExisting = s.Flags.JoinExisting || s.Joins != nil // its flags never could bootstrap
 	if s.Flags.RepairFromPeers {
 		in.AllowChanges()
 	}

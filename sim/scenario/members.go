@@ -188,7 +188,7 @@ func Learners(r *Run) {
 func Replaced(r *Run) {
 	old := shuffled(r.Voters(), r.World.Stream("replaced"))[0]
 	if !r.begin(r.MembersChange() && !slices.ContainsFunc(r.Voters(), unpublished) &&
-		r.Clients.Damage.MayWipe(old)) {
+		r.Clients.Damage.IfWiped(old) == damage.Recovers) {
 		return
 	}
 	old.Flags.RepairFromPeers = false

@@ -9,8 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/linearizability/replicas"
-	"github.com/detcd/detcd/node/boot"
-	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
@@ -210,21 +208,9 @@ func recordTerm(r *Run, s *cluster.Replica) {
 func recoverOffline(r *Run, first *cluster.Replica, rng *prng.Source) *cluster.Replica {
 	id := rng.Uint64() | 1
 	survivor := runOnLatest(r, first, func(s *cluster.Replica, others []string) error {
-		dir, err := s.OpenDir(false)
-		if err != nil {
-			return err
-		}
-		if identity, _, _ := boot.ReadIdentity(s.Host.Tree(), s.Flags.DataDir); identity.Cluster == id {
-			others = nil // it had finished before the power loss
-		}
-		opts := boot.Recovery{NewClusterOptions: offline.NewClusterOptions{Cluster: id}, Others: others,
-			WALDir: s.Flags.WALDir, Logger: s.Logger(), Resources: offline.Resources{Observer: s.Observer()}}
-		opts.KeepRevisions = keepsRevisions(r)
-		opts.Resources.SegmentBytes = r.Setup.Node.SegmentBytes
-		result, err := boot.Recover(s.Host.Tree(), dir, opts)
+		index, err := recoverDir(r, s, id, others)
 		if err == nil {
-			r.Story.Say("%s bootstraps cluster %x, with the entries up to %d", s.Name, id, result.Index)
-			r.Memberships.ForcedNewCluster(result.Index)
+			r.Memberships.ForcedNewCluster(index)
 		}
 		return err
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/fault"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/statemachine"
 	"github.com/detcd/detcd/statemachine/format"
@@ -223,7 +224,8 @@ func LosesPower(r *Run) {
 		return
 	}
 	rng := r.World.Stream("damage at rest")
-	if s := r.Clients.PickMember(rng); rng.Permille(200) && r.Clients.Damage.MayDamage(s) {
+	s := r.Clients.PickMember(rng)
+	if rng.Permille(200) && r.Clients.Damage.IfDamaged(s) == damage.Recovers {
 		r.sleep(fault.IdleAfter(r.Cluster) + time.Second)
 		fault.Damage(s, &fault.PendingDamage{Kind: fault.FlipLast, Rand: rng}, true)
 		Repair(r, "after a member was damaged at rest")

@@ -93,7 +93,7 @@ func Salvage(r *Run) {
 	bad := corruptDisk{Disk: log, name: summary.Segments[rng.Below(uint64(len(summary.Segments)))]}
 	bad.offset, bad.unreadable = int64(rng.Below(uint64(summary.Stop.Offset))), rng.Below(2) == 0
 	failf := func(format string, args ...any) {
-		r.Failf("what is intact of a damaged log is a state that there was", "%s, whose %s is bad at offset %d: %s", s.Name, bad.name, bad.offset, fmt.Sprintf(format, args...))
+		r.Failf(invariantSalvage, "%s, whose %s is bad at offset %d: %s", s.Name, bad.name, bad.offset, fmt.Sprintf(format, args...))
 	}
 	salvaged, err := offline.ReadIntact(core.Config{}, node.Ports{WALDisk: bad, SnapshotDisk: s.Host.Disk("snap").Durable()})
 	switch {

@@ -41,7 +41,7 @@ func runOnLatest(r *Run, s *cluster.Replica,
 		}
 		s, _ = r.ReplicaOf(instead[1]) // it is one of the members above
 	}
-	r.Failf("a cluster goes on from what is left", "%s: %v", s.Name, err)
+	r.Failf(invariantGoesOn, "%s: %v", s.Name, err)
 	return nil
 }
 

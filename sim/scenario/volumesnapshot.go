@@ -32,7 +32,7 @@ func VolumeSnapshot(r *Run) {
 	others := followers(r, rng)
 	quorum := shuffled(append([]*cluster.Replica{r.Leader()}, others[:len(r.Voters())/2]...), rng)
 	copied, holder, absent := quorum[0], quorum[1], quorum[2:]
-	if !r.Clients.Damage.MayDamage(copied) { // a listed voter has never started
+	if r.Clients.Damage.IfDamaged(copied) != damage.Recovers { // a listed voter has never started
 		r.started = false
 		return
 	}

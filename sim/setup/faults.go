@@ -46,6 +46,20 @@ func (se *Setup) pickWipes() {
 	se.Faults["wipe"] = d
 }
 
+// AlwaysSparing is the Setup.Sparing with which damage never costs the quorum. No seed draws it.
+const AlwaysSparing = 1000
+
+// pickSparing lets damage strike anywhere in a few runs, and seldom costs the quorum in the others.
+func (se *Setup) pickSparing() {
+	reckless := 60
+	if se.Kind != "" {
+		reckless = 20 // a focused run is for its subsystem
+	}
+	if !prng.New(se.Seed, "reckless damage").Permille(reckless) {
+		se.Sparing = 998
+	}
+}
+
 // Span is the range from which a duration is drawn.
 type Span struct{ Least, Most time.Duration }
 

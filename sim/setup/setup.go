@@ -54,6 +54,9 @@ type Setup struct {
 	Faults     Rates
 	// FaultSpeedup, if not 0, divides the drawn durations of faults and of downtimes.
 	FaultSpeedup int
+	// Sparing is the permille of draws that pass over a target whose damage could cost the quorum or
+	// fork the log. With 0, as in a plan by default, the cluster's state has no weight.
+	Sparing int
 	// Asked, if not 0, is how many members the clients use. The others propose nothing until they
 	// lead, so they leave no trace in the state.
 	Asked int
@@ -146,6 +149,7 @@ func draw(seed uint64, kind string, faults []Rate, members int) Setup {
 	if rng := prng.New(seed, "busy"); rng.Permille(200) {
 		c.Joined = 100 + rng.Intn(700)
 	}
+	c.pickSparing()
 	c.pickRetention()
 	c.pickScrub()
 	c.pickHashChecks()

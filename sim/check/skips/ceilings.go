@@ -22,6 +22,8 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	UndetectableDamage: {20, 20},
 	RequestedLoss:      {100, 20},
 	AllDisksLost:       {200, 20},
+	UnopposedCopy:      {30, 20},
+	LostCluster:        {60, 30},
 	DamagedImage:       {390, 230},
 	UnreadyVoter:       {260, 330},
 	ForcedImageRefused: {110, 230},

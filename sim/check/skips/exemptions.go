@@ -34,9 +34,9 @@ var (
 // A fault is changed, as the product does not guarantee to survive it.
 var (
 	Unsurvivable = exemption("unsurvivable fault",
-		"damage or a removal would cost the quorum or allow a second bootstrap")
+		"the draw passes over damage or a removal that could cost the quorum or fork the log")
 	UnsafeOldCopy = exemption("unsafe old copy",
-		"an undetectable copy could break a promise, and is withheld")
+		"a scenario withholds an undetectable copy, which could break a promise")
 	UndetectableDamage = exemption("undetectable damage",
 		"zeroes in the WAL's last second look torn; the whole WAL is lost")
 )
@@ -47,6 +47,8 @@ var (
 		"the operator restores, forces or accepts data that lacks the newest writes")
 	AllDisksLost = exemption("all initial disks lost",
 		"each initial member starts empty, which looks like a first start")
+	UnopposedCopy = exemption("unopposed old copy",
+		"a fault keeps each voter that has the writes from responding to an old copy")
 )
 
 // A safety check is skipped or relaxed.
@@ -88,6 +90,8 @@ var (
 // A client is not served in time, although a quorum works. Each of these needs a measurement that
 // etcd does no better, and a line in the manual: sim/DESIGN.md lists both.
 var (
+	LostCluster = exemption("lost cluster",
+		"random damage has cost the quorum, so a disaster runbook replaces the later phases")
 	ErraticMember = exemption("erratic member",
 		"a member outside the core loses some of its messages")
 	SlowConnection = exemption("slow connection",

@@ -109,7 +109,7 @@ var Floors = []Floor{
 	{"second history", 70, 100},
 	{"first member", 18, 100},
 	{"last ones", 120, 100},
-	{"wiped majority", 50, 100},
+	{"free damage", 50, 100},
 	{"sequel", 160, 90},
 	{"move", 70, 100},
 }
@@ -180,11 +180,12 @@ func Missed(kind string, n *counts.Counts, runs uint64) (missed []string) {
 	if kind != "" {
 		floors = slices.Concat(restFloors, focusFloors[kind])
 	}
+	complete := runs - min(n.Exemptions[LostCluster.Name], runs) // the others lack most phases
 	for _, f := range floors {
 		name := Term(string(f.Check))
 		verdicts, skips := n.Verdicts[string(f.Check)], n.Skips[string(f.Check)]
-		require(verdicts*1000 >= f.Verdicts*runs, "%s: %d verdicts in %d runs, below %d per 1,000",
-			name, verdicts, runs, f.Verdicts)
+		require(verdicts*1000 >= f.Verdicts*complete,
+			"%s: %d verdicts in %d runs, below %d per 1,000", name, verdicts, complete, f.Verdicts)
 		require(verdicts*100 >= f.Percent*(verdicts+skips),
 			"%s: %d verdicts and %d skips, below %d%%", name, verdicts, skips, f.Percent)
 	}

@@ -1,9 +1,9 @@
 // Package damage owns the irreversible faults of a simulated run: wipes, corruption, old copies
 // and the removal of members.
 //
-// Each needs approval from the Ledger, which admits only damage that the cluster must survive. So
-// nothing is ever undone. A damaged member counts as lost until the product or the simulated
-// operator has replaced it. Scenarios that exceed that limit state their own outcome.
+// The Ledger records them, and chooses the Outcome that a run must show. Nothing is ever undone: a
+// damaged member counts as lost until the product or the simulated operator has replaced it.
+// Scenarios that stage their damage state their own outcome.
 //
 // The ledger learns from injected faults and observed messages, never from the product's own
 // decisions about identity.
@@ -18,6 +18,7 @@ import (
 	"github.com/detcd/detcd/node/wire"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/world/prng"
 )
 
 // bootstrapTerm is the term of a new cluster's first entries.
@@ -25,7 +26,14 @@ const bootstrapTerm = 1
 
 // Ledger knows which members have all their data.
 type Ledger struct {
+	// Sparing starts as setup.Setup.Sparing. Each phase of a run may set its own.
+	Sparing int
+
 	checks *check.Checks
+	rng    *prng.Source
+	// exceeded is set once a fault has had another outcome than Recovers.
+	exceeded bool
+	forked   *fork // nil unless the log has forked
 	// changedAt is the index of the latest change of the voters, and previous are those before it.
 	changedAt uint64
 	previous  []uint64
@@ -46,13 +54,17 @@ type disk struct {
 	removals int
 	// applied is the last entry that it has applied on this disk.
 	applied uint64
+	// unsafeCopy is nil unless the disk is such a copy.
+	unsafeCopy *oldCopy
 }
 
 func diskOf(s *cluster.Replica) *disk { return cluster.Local[disk](s) }
 
 // New returns the ledger of a cluster that has no members yet.
 func New(c *check.Checks) *Ledger {
-	l := &Ledger{checks: c}
+	l := &Ledger{checks: c, Sparing: c.Setup.Sparing, rng: c.World.Stream("sparing")}
+	c.Excuses = l.excuses
+	c.On.Started.Add(recordStart)
 	c.On.Committed.Add(func(p *cluster.Process, e core.LogEntry) {
 		applied(p.Replica, e.Index, e.Term > bootstrapTerm)
 	})
@@ -77,7 +89,7 @@ func participated(s *cluster.Replica, afterBootstrap bool) {
 	d.initialized = true
 	d.joined = d.joined || afterBootstrap
 	if Wiped(s) && d.known {
-		s.Cluster.Failf("no member comes back without its data",
+		s.Cluster.Failf(invariantNoReturn,
 			"%s has lost its disks, and takes part in Raft again under the same id", s.Name)
 	}
 }

@@ -11,6 +11,46 @@ import (
 	"github.com/detcd/detcd/sim/cluster"
 )
 
+// Outcome is what a run must show after some damage.
+type Outcome int
+
+const (
+	// Recovers requires the cluster to serve again with every acknowledged write, by itself or
+	// after "Replace a member" in docs/disaster-recovery.md.
+	Recovers Outcome = iota
+	// MayStop lets the cluster stop serving, but give no wrong result. A disaster runbook must then
+	// restore it, and lose only the entries that its source lacks.
+	MayStop
+	// MayFork is MayStop, but the cluster may also elect a leader without acknowledged writes, in
+	// the cases of fork.go.
+	MayFork
+)
+
+// Expected returns the outcome of all damage so far. Repairs can improve it.
+func (l *Ledger) Expected() Outcome {
+	switch {
+	case l.exceeded && (l.mayBootstrap() || slices.ContainsFunc(l.checks.Replicas, onUnsafeCopy)):
+		return MayFork
+	case l.forked != nil || !l.HasQuorum():
+		return MayStop
+	}
+	return Recovers
+}
+
+// HasQuorum reports whether the intact members must be able to replace the others.
+func (l *Ledger) HasQuorum() bool { return !l.exceeded || l.survives(nil) }
+
+// Draw decides whether a fault with this outcome occurs. A cluster that is lost tests little, so
+// the outcomes other than Recovers have a lower weight: see setup.Setup.Sparing.
+func (l *Ledger) Draw(o Outcome) bool {
+	if o == Recovers {
+		return true
+	}
+	spared := skips.Unsurvivable.If(&l.checks.Counts, l.rng.Permille(l.Sparing))
+	l.exceeded = l.exceeded || !spared
+	return !spared
+}
+
 // survives reports whether an intact quorum is left if victim, which may be nil, loses its data.
 // That must hold whichever of the pending membership changes take effect.
 func (l *Ledger) survives(victim *cluster.Replica) bool {
@@ -43,25 +83,27 @@ func (l *Ledger) survives(victim *cluster.Replica) bool {
 	return !damaged || intact > lost && (informed > lost || intactBefore > len(l.previous)/2)
 }
 
-// MayDamage reports whether the cluster must survive the loss of any of a member's data.
-func (l *Ledger) MayDamage(s *cluster.Replica) bool {
-	return l.admit(!s.Removed && l.survives(s))
+// IfDamaged returns the outcome of the loss of any of a member's data.
+func (l *Ledger) IfDamaged(s *cluster.Replica) Outcome {
+	if l.survives(s) {
+		return Recovers
+	}
+	return MayStop
 }
 
-// MayWipe is MayDamage for a fault after which the member starts on an empty disk.
-func (l *Ledger) MayWipe(s *cluster.Replica) bool {
-	return !Wiped(s) && s.Starts > 0 && l.MayDamage(s) && l.admit(!l.couldBootstrap(s))
-}
-
-func (l *Ledger) admit(survivable bool) bool {
-	return !skips.Unsurvivable.If(&l.checks.Counts, !survivable)
+// IfWiped is IfDamaged for a fault after which the member starts on an empty disk.
+func (l *Ledger) IfWiped(s *cluster.Replica) Outcome {
+	if l.couldBootstrap(s) {
+		return MayFork
+	}
+	return l.IfDamaged(s)
 }
 
 // couldBootstrap reports whether a member's flags could begin a second history after a wipe. That
 // takes all initial members, which may be a minority of a cluster that has grown.
 func (l *Ledger) couldBootstrap(s *cluster.Replica) bool {
 	if s.Joins != nil {
-		return !s.Flags.JoinExisting
+		return false // it gets --initial-cluster-state=existing with its new disk
 	}
 	candidates := 0
 	for _, o := range l.checks.Replicas {
@@ -73,8 +115,8 @@ func (l *Ledger) couldBootstrap(s *cluster.Replica) bool {
 	return candidates == l.checks.Setup.Members
 }
 
-// BeginChange reports whether the cluster must survive a membership request. If so, the caller
-// calls end once it knows the outcome. Until then, the request may take effect at any time.
+// BeginChange is Draw for a membership request. If that is to be sent, the caller calls end once it
+// knows the result. Until then, the request may take effect at any time.
 func (l *Ledger) BeginChange(request proto.Message) (end func(), ok bool) {
 	var pending *int
 	switch r := request.(type) {
@@ -93,7 +135,7 @@ func (l *Ledger) BeginChange(request proto.Message) (end func(), ok bool) {
 		return func() {}, true
 	}
 	*pending++
-	if !l.admit(l.survives(nil)) {
+	if !l.Draw(l.IfDamaged(nil)) {
 		*pending--
 		return nil, false
 	}
@@ -108,10 +150,10 @@ func (l *Ledger) EndChanges() {
 	}
 }
 
-// MayRevert reports whether a stopped member may get back an old copy of its disks. has and old
-// describe the two WALs. A copy cannot always be detected (node/members.md), so all other members
-// must have outgrown the votes and acknowledgements that it forgets.
-func (l *Ledger) MayRevert(s *cluster.Replica, has, old *wal.Summary) bool {
+// Outgrown reports whether all other members have outgrown the votes and acknowledgements that a
+// stopped member forgets if it gets back an old copy of its disks. has and old describe the two
+// WALs. Such a copy does no harm even if nothing detects it (node/members.md).
+func (l *Ledger) Outgrown(s *cluster.Replica, has, old *wal.Summary) bool {
 	c := l.checks
 	safe := old.End().Index > l.changedAt && c.CommittedTerm(old.End().Index) == old.End().Term
 	for _, o := range c.Replicas {
@@ -121,5 +163,5 @@ func (l *Ledger) MayRevert(s *cluster.Replica, has, old *wal.Summary) bool {
 				log.End().Term >= has.Term
 		}
 	}
-	return !skips.UnsafeOldCopy.If(&c.Counts, !safe) && l.MayDamage(s)
+	return safe
 }

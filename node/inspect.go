@@ -2,6 +2,7 @@ package node
 
 import (
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/detcd/detcd/node/port"
@@ -41,6 +42,10 @@ type Progress struct {
 	wal.HardState
 	// Last is the index of the last entry.
 	Last uint64
+	// Durable is the hard state of the last finished WAL write.
+	Durable wal.HardState
+	// Incarnation numbers this process among those of its member.
+	Incarnation uint64
 	// OpenChanges counts the membership changes that are durable, but not known to be committed.
 	OpenChanges int
 	// Departing counts the removed members whose last entry (statemachine.DepartureDone) is not
@@ -54,9 +59,21 @@ func (m *Member) CommitIndex() uint64 { return m.env.RaftHardState().Commit }
 // Progress returns the Raft state. Call it after a turn, or after Open for the state on disk.
 func (m *Member) Progress() Progress {
 	p := Progress{HardState: m.env.RaftHardState(), Last: m.log.LastIndex(), Departing: len(m.machine.Departing())}
-	p.OpenChanges = m.log.ConfChanges(m.log.DurableHardState().GetCommit(), p.Last)
+	hs := m.log.DurableHardState()
+	p.Durable = wal.HardState{Term: hs.GetTerm(), Vote: hs.GetVote(), Commit: hs.GetCommit()}
+	p.Incarnation = m.env.Incarnation()
+	p.OpenChanges = m.log.ConfChanges(p.Durable.Commit, p.Last)
 	return p
 }
+
+// LogFloor returns the index after which the member serves entries to followers.
+func (m *Member) LogFloor() uint64 { return m.log.Floor() }
+
+// CachedEntries returns the entries in memory. The caller must not modify them.
+func (m *Member) CachedEntries() []*raftpb.Entry { return m.log.EntriesAfter(0) }
+
+// EvictedEntries reads the entries between LogFloor and CachedEntries from the WAL. It blocks.
+func (m *Member) EvictedEntries() ([]*raftpb.Entry, error) { return m.log.ReadEvicted() }
 
 // MatchIndexes returns each member's match index, or nil if this member is not the leader. Call it
 // within a turn.

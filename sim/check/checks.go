@@ -39,6 +39,8 @@ type Checks struct {
 	imageRNG       *prng.Source // see crashimage.go
 	slowReadRNG    *prng.Source // see roots.go; nil disables slow readers
 	backups        backupState
+	// imageSteps counts the steps of each kind: see imagesteps.go. It is never iterated.
+	imageSteps map[string]int
 	// lossAllowed has the rivals that may lack acknowledged writes. It is never iterated.
 	lossAllowed map[*cluster.Cluster]skips.Exemption
 }
@@ -55,6 +57,7 @@ type ledger struct {
 	steps      stepState
 	gaps       gapState
 	acked      ackedWrites
+	histories  histories
 
 	// Log is all committed requests in order, each batch once, as the first member applies them.
 	Log []observed.Applied
@@ -89,8 +92,8 @@ type ledger struct {
 func newLedger(cluster uint64) ledger {
 	return ledger{Headers: replicas.Headers{Cluster: cluster}, steps: newStepState(), Next: 1,
 		format: format.Oldest, appliedOrigins: map[logentry.Origin]bool{}, Newest: map[uint64]uint64{},
-		ClockError: map[uint64]time.Duration{},
-		UnixMs:     map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
+		ClockError: map[uint64]time.Duration{}, histories: histories{},
+		UnixMs: map[uint64]int64{}, Led: map[uint64]int64{}, sendQueue: sendQueue{writtenAt: map[uint64]int64{}}}
 }
 
 // Reset resets the checks for a new cluster, whose initial state contains the given requests.
@@ -190,6 +193,9 @@ func (c *Checks) handleCommitted(ps *processState, e core.LogEntry) {
 		}
 		delete(c.steps.departing, req.GetClusterMemberAttrSet().GetMember_ID())
 		c.checkAlarmCleared(b.Proposer, req)
+		if compaction := req.GetCompaction(); compaction != nil {
+			ps.recordHistory(compaction.GetRevision())
+		}
 		if logentry.IsAuth(req) {
 			ps.copies.turnsLeft = 0
 		}

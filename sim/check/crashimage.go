@@ -36,12 +36,12 @@ type changeStep struct {
 	last, snapshot  uint64 // set only during a change
 }
 
-// maybeCheckCrashImage boots an image at random, after a start that follows I/O errors, and at each
-// step of a membership change.
+// maybeCheckCrashImage boots an image at random, after a start that follows I/O errors, at each
+// step of a membership change, and after the steps that imagesteps.go selects.
 func (ps *processState) maybeCheckCrashImage() {
 	s, c := ps.Replica, ps.checks
 	walSyncs, snapSyncs := s.Host.Disk("wal").Syncs(), s.Host.Disk("snap").Syncs()
-	if walSyncs+snapSyncs == ps.syncs || c.Manual || c.Setup.Kind == setup.KindLiveness {
+	if walSyncs+snapSyncs == ps.syncs || !c.bootsImages() {
 		return
 	}
 	firstTurn := ps.syncs == 0
@@ -60,14 +60,22 @@ func (ps *processState) maybeCheckCrashImage() {
 	stepChanged := step != ps.step
 	ps.step = step
 	due := c.imageRNG.Intn(imageInterval) == 0 || stepChanged || firstTurn && s.RefusalsAtStart > 0
-	// The cost of a boot grows with the data, so large members are sampled less often.
-	if !due || c.imageRNG.Between(0, StoredBytes(ps.Process)) > 16<<10 {
+	due = due || ps.imageDue
+	ps.imageDue = false
+	if !due || !ps.affordsImage() {
 		return
 	}
 	c.withSideWorld(func(w *sideWorld) { w.checkBoot(ps) })
 	if stepChanged {
 		c.checkElections()
 	}
+}
+
+func (c *Checks) bootsImages() bool { return !c.Manual && c.Setup.Kind != setup.KindLiveness }
+
+// affordsImage samples large members less often, as the cost of a boot grows with the data.
+func (ps *processState) affordsImage() bool {
+	return ps.checks.imageRNG.Between(0, StoredBytes(ps.Process)) <= 16<<10
 }
 
 // sideWorld is a separate world for copies of members.
@@ -149,8 +157,8 @@ func storedState(m *node.Member) replicas.StoredState {
 	return replicas.StoredState{Term: p.Term, Vote: p.Vote, Last: p.Last, TermOf: m.TermOf, PendingConfChanges: p.OpenChanges}
 }
 
-// checkBoot boots an image of a running member, and checks it against that member's votes and
-// acknowledgements.
+// checkBoot boots an image of a running member, and checks it against that member's votes,
+// acknowledgements, log and state.
 func (w *sideWorld) checkBoot(ps *processState) {
 	c := w.copyMember(ps.Replica)
 	if skips.ImageBoot.SkipIf(&w.checks.Counts, c == nil, skips.DamagedImage) || !c.open() {
@@ -160,11 +168,13 @@ func (w *sideWorld) checkBoot(ps *processState) {
 	ps.checkSyncedClaim(c.Member)
 	w.checks.Counts.CrashImages++
 	w.checks.Violated(ps.sent.Check(uint64(ps.Replica.Peer.ID), storedState(c.Member)))
+	c.checkLog(ps)
 	openChanges := c.Progress().OpenChanges
 	c.EndTurn() // applies the log
 	if c.exitErr != nil {
 		c.fail("recoverability", "it would start, and then exit: %v", c.exitErr)
 	}
+	c.checkState(w.checks)
 	// otherwise it has entries that the checks have not seen
 	if c.Status().Applied < w.checks.Next {
 		w.checks.checkRemovedPeers("after a power loss now, "+ps.Replica.Name, c.peers)
@@ -253,27 +263,44 @@ func (w *sideWorld) checkElection(without *cluster.Replica) {
 		return
 	}
 	skips.ImageElection.Pass(&w.checks.Counts)
+	w.requireLeader("a cluster goes on without any one member", without)
+}
+
+// requireLeader runs the copies until one leads. It must have all committed entries.
+func (w *sideWorld) requireLeader(invariant string, without ...*cluster.Replica) {
+	lost := without[0].Name
+	for _, s := range without[1:] {
+		lost += " and " + s.Name
+	}
 	w.checks.Counts.CrashImageElections++
 	w.world.Net().SetConditions(world.LinkConditions{MinDelay: time.Millisecond, MaxDelay: time.Millisecond})
 	for until := maxElectionTimeouts * w.checks.Setup.ElectionTimeout(); w.world.Step(until); {
-		if slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return c.wasLeader }) {
-			return
+		i := slices.IndexFunc(w.copies, func(c *memberCopy) bool { return c.wasLeader })
+		if i < 0 {
+			continue
 		}
+		leader, end := w.copies[i], w.checks.CommittedEnd()
+		term := leader.TermOf(end.Index)
+		if leader.Progress().Last < end.Index || term != 0 && end.Term != 0 && term != end.Term {
+			w.checks.Failf(invariant, "if %s were lost now, and the others restarted, they would "+
+				"elect %s, which lacks the committed entry %d", lost, leader.replica, end.Index)
+		}
+		return
 	}
 	message := fmt.Sprintf("if %s were lost now, and the others restarted, they would elect no leader in %d election timeouts",
-		without.Name, maxElectionTimeouts)
+		lost, maxElectionTimeouts)
 	for _, c := range w.copies {
 		message += fmt.Sprintf("; %s has the entries up to %d, the commit index %d and the voters %x",
 			c.replica.Name, c.Progress().Last, c.CommitIndex(), c.voters())
 	}
-	w.checks.Fail(&cluster.Failure{Invariant: "a cluster goes on without any one member", Message: message})
+	w.checks.Fail(&cluster.Failure{Invariant: invariant, Message: message})
 }
 
-// startAll opens copies of all remaining members but one. It returns false if no guarantee holds: a
-// member is damaged or not ready.
-func (w *sideWorld) startAll(without *cluster.Replica) bool {
+// startAll opens copies of the remaining members, except some. It returns false if no guarantee
+// holds: a member is damaged or not ready.
+func (w *sideWorld) startAll(without ...*cluster.Replica) bool {
 	for _, s := range w.checks.Replicas {
-		if s == without || s.Gone || (s.Learner || s.Pending) && !s.Began {
+		if slices.Contains(without, s) || s.Gone || (s.Learner || s.Pending) && !s.Began {
 			continue
 		}
 		if s.Unready() || s.LacksUpTo > 0 || s.WrongFrom > 0 {
@@ -289,8 +316,9 @@ func (w *sideWorld) startAll(without *cluster.Replica) bool {
 		}
 	}
 	return len(w.copies) > 0 && !slices.ContainsFunc(w.voters(), func(id uint64) bool {
-		return id != uint64(without.Peer.ID) &&
-			!slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return uint64(c.replica.Peer.ID) == id })
+		has := func(s *cluster.Replica) bool { return uint64(s.Peer.ID) == id }
+		return !slices.ContainsFunc(without, has) &&
+			!slices.ContainsFunc(w.copies, func(c *memberCopy) bool { return has(c.replica) })
 	})
 }
 

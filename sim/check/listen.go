@@ -22,6 +22,7 @@ func New(cl *cluster.Cluster) *Checks {
 		ledger:   newLedger(cl.Setup.Node.ClusterID),
 		imageRNG: cl.World.Stream("what if"),
 
+		imageSteps:  map[string]int{},
 		lossAllowed: map[*cluster.Cluster]skips.Exemption{},
 	}
 	c.addProcessChecks()
@@ -33,6 +34,8 @@ func New(cl *cluster.Cluster) *Checks {
 	c.addFileNameChecks()
 	c.addCopyChecks()
 	c.addRemovalChecks()
+	c.addImageSteps()
+	c.addQuorumChecks()
 	c.addAcknowledgedChecks(cl)
 	c.On.Rival.Add(c.addAcknowledgedChecks)
 	return c
@@ -59,6 +62,8 @@ type processState struct {
 	// changeIndex is its last index at that change's first step.
 	syncs, changeIndex uint64
 	step               changeStep
+	imageDue           bool // a step has requested an image after the next fsync
+	historyDue         bool // a snapshot or a compaction has replaced the revision history
 	roots              rootState
 	garbage            garbageState
 	copies             copiesState
@@ -143,8 +148,10 @@ func (c *Checks) addTurnChecks() {
 		if to := p.Member.CompactedTo(); to != ps.compactedTo {
 			ps.compactedTo = to
 			ps.copies.turnsLeft = 0
+			ps.historyDue = true
 			c.Counts.Removals++
 		}
+		ps.maybeCheckHistory()
 		return false
 	})
 }
@@ -164,6 +171,7 @@ func (c *Checks) addLogChecks() {
 	})
 	c.On.Installed.Add(func(p *cluster.Process, s core.IndexedHash) {
 		c.checkState(c.stateOf(p), s, true)
+		c.stateOf(p).historyDue = true
 		c.stateOf(p).garbage.savesOldState = c.Saving == p.Replica
 	})
 	c.On.Reconfigured.Add(func(p *cluster.Process, change cluster.Change) {

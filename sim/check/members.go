@@ -19,6 +19,7 @@ func (c *Checks) checkMemberChange(result cluster.Change) {
 	if change == nil || c.steps.changeIndex != result.Index || before == nil {
 		return
 	}
+	c.checkQuorumAfter(change, before, result)
 	for _, got := range result.Members {
 		want := expectedMember(before, change, got.ID)
 		same := func(m logentry.MemberInfo) bool {

@@ -26,7 +26,8 @@ const (
 
 // walProgress is the durable part of one process's WAL.
 type walProgress struct {
-	// writing is the last entry of the write in flight, and synced that of the last finished one.
+	// synced is the last entry of the last finished write. writing is that of the write in flight,
+	// or equals synced.
 	writing, synced wal.LogEnd
 	// committedAtStart is the process's initial commit index. An operator's recovery may have set
 	// it without a quorum.
@@ -66,6 +67,7 @@ func (c *Checks) addRunAheadChecks() {
 // entries were durable when the member acknowledged them.
 func (ps *processState) recordSynced(end wal.LogEnd) {
 	ps.wal.synced = end
+	ps.wal.writing = end
 	id := uint64(ps.Replica.Peer.ID)
 	if ends := ps.checks.steps.durableEnds; end.After(ends[id]) {
 		ends[id] = end

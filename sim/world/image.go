@@ -137,6 +137,16 @@ func (d *Disk) Durable() port.Disk {
 	return s
 }
 
+// Unsynced reports whether a power loss could change the content or size of a file.
+func (d *Disk) Unsynced(name string) bool {
+	i, ok := findEntry(d.names, name)
+	if !ok {
+		return false
+	}
+	in := d.names[i].ino
+	return len(in.undo)+len(in.sizes)+len(in.unwritten) > 0
+}
+
 // Peek returns the current files, and those that a power loss may bring back. It copies nothing,
 // does not count as a read, and is valid until the next write.
 func (d *Disk) Peek() (now, durable port.Disk) {

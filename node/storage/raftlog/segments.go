@@ -36,6 +36,20 @@ func (l *Log) NewScrubber() *wal.Scrubber { return wal.NewScrubber(l.wal) }
 // NewEntryReader returns a reader of old entries, for use by a worker.
 func (l *Log) NewEntryReader() *wal.EntryReader { return wal.NewEntryReader(l.wal) }
 
+// ReadEvicted reads the entries that are served but not in memory, as for a follower. It blocks.
+func (l *Log) ReadEvicted() (all []*raftpb.Entry, err error) {
+	s, reader := l.entries, l.NewEntryReader()
+	for next := s.floor + 1; next <= s.base.index; {
+		read, err := reader.Read(next, s.base.index, int64(l.env.Config().ChunkBytes), s.terms.of)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, read...)
+		next += uint64(len(read))
+	}
+	return all, nil
+}
+
 // Replay calls visit for each entry in the WAL after an index. See wal.Replay. It blocks.
 func (l *Log) Replay(after uint64, visit func(*raftpb.Entry) error) error {
 	return wal.Replay(l.ports.WALDisk, after, visit)

@@ -78,9 +78,9 @@ func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []
 	return old, segments[first:]
 }
 
-// historyStart returns an index after which the segments hold all entries up to the mark, all of
-// the mark's term. The headers suffice for that: terms never decrease, so all entries between two
-// of one term have that term. Entries of earlier terms are excluded.
+// historyStart returns an index after which all entries up to the mark have the mark's term. The
+// headers suffice for that: terms never decrease, so all entries between two of one term have that
+// term. They do not show the gap that a received snapshot leaves: EntryReader reports ErrGone.
 func historyStart(segments []segment, mark *SnapshotMark) uint64 {
 	index := mark.Index
 	for i := len(segments) - 1; i >= 0; i-- {

@@ -80,8 +80,8 @@ type Recovered struct {
 	Entries []*raftpb.Entry
 	// Snapshot is the newest snapshot mark, or nil.
 	Snapshot *SnapshotMark
-	// History is the index after which EntryReader can read all entries up to the snapshot. They
-	// all have the snapshot's term. It is meaningless without a snapshot.
+	// History is the index after which all entries up to the snapshot, if any, have its term.
+	// EntryReader can read them, except those that a received snapshot has replaced.
 	History uint64
 	// Incarnation counts the opens of this WAL, including this one, from 1. It never repeats.
 	Incarnation uint64

@@ -26,6 +26,7 @@ var ceilings = map[Exemption]struct{ whole, focused uint64 }{
 	LostCluster:        {60, 30},
 	DamagedImage:       {390, 230},
 	UnreadyVoter:       {260, 330},
+	UnreadyRemainder:   {260, 150},
 	ForcedImageRefused: {110, 230},
 	DamagedValue:       {70, 50},
 	WrongClock:         {190, 260},

@@ -57,6 +57,8 @@ var (
 		"only the member's own start judges a damaged disk")
 	UnreadyVoter = exemption("unready voter",
 		"an image is damaged or uninitialized")
+	UnreadyRemainder = exemption("unready remaining voter",
+		"as a member leaves, the image of another is damaged or uninitialized")
 	ForcedImageRefused = exemption("forced image refused",
 		"its log does not list the member, or lacks a value")
 	DamagedValue = exemption("damaged value",

@@ -24,6 +24,7 @@ const (
 	LeaseDeadline  Check = "lease deadlines"
 	ImageBoot      Check = "image boots"
 	ImageElection  Check = "image elections"
+	ImageDeparture Check = "departures"
 	ImageForce     Check = "forced images"
 	DamagedStart   Check = "damaged starts"
 	SnapshotClaim  Check = "snapshot claims"
@@ -32,6 +33,7 @@ const (
 	PointInTime    Check = "past states"
 	Copies         Check = "copies"
 	Removals       Check = "file removals"
+	History        Check = "revision histories"
 	Exchange       Check = "HTTP/2 exchanges"
 	Rehearsal      Check = "rehearsals"
 )
@@ -69,6 +71,8 @@ var Floors = []Floor{
 	{SyncClaim, 50000, 100},
 	{Copies, 300000, 100},
 	{Removals, 70000, 100},
+	{History, 80000, 100},
+	{ImageDeparture, 500, 55},
 	{Garbage, 18000, 50},
 	{PointInTime, 4000, 75},
 	{"calm", 400, 100},

@@ -28,8 +28,9 @@ type Call struct {
 	From, To uint64
 	At       int64 // true time of the response in nanoseconds, or 0 without one
 	Err      error
-	// StillOpen is set for a streaming call that was still open when the run ended.
-	StillOpen bool
+	// Streaming is set for a call that is authorized again while it runs, and StillOpen if it still
+	// ran when the run ended.
+	Streaming, StillOpen bool
 }
 
 // Run is the input of Check.
@@ -123,6 +124,7 @@ func (r *Run) addCall(rp *replay, c *Call) {
 	}
 	d := decision{from: rp.stateAfter(c.From), to: rp.stateAfter(c.To), caller: c.Caller, requests: impliedRequests(c.Request), err: c.Err, violation: violation}
 	if c.Err != nil {
+		d.running = c.Streaming && !isIdentityError(c.Err) // its login may have outlasted its token
 		rp.add(&d)
 		return
 	}

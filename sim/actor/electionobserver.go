@@ -54,7 +54,7 @@ func (o *electionObserver) connect() {
 		auth := o.Enter(s.Res, q)
 		if auth.Call != nil {
 			o.accessCall = auth.Call
-			auth.Call.StillOpen = true
+			auth.Call.Streaming, auth.Call.StillOpen = true, true
 		}
 		l := o.Link(s.Res, serve.Observe.Path, auth.Who)
 		l.Quit = func() { o.handleStreamEnd(s, nil) }

@@ -94,6 +94,7 @@ func TestPrune_KeepsAFullBackupThatTheLogContinues(t *testing.T) {
 	for kept, expired := range map[string]string{
 		"b5:0>1 l6-7:1>2 b7:0>2 l8-8:2>3 l6-99:1>4": "",
 		"b5:0>1 l6-7:1>2 b7:0>3 l8-99:2>4":          "", // b7 is on another path to entry 7
+		"l3-4:9>1 l5-7:1>2 b7:0>2 l5-99:1>4":        "", // the log continues a predecessor
 		"b7:0>2 b7:0>3 l8-99:2>4":                   "b5:0>1 l6-7:1>2",
 		"b7:0>3 l8-99:3>4":                          "b5:0>1 l6-7:1>2 b7:0>2",
 		"b7 l8-99:0>1":                              "b5 l6-7", // a format upgrade

@@ -69,11 +69,10 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 		}
 		return nil
 	}
-	bases, err := listExpired(FullBackup)
-	if err == nil && len(bases) > 1 {
-		// A recent segment also ends the range: later full backups only appear old.
+	// A recent segment also ends the range: later full backups only appear old.
+	checkSegments := func(bases []Object) ([]Object, error) {
 		end, beyond := last(bases).Index, 0
-		err = lineage.forEach(b, Log, bases[0].Index+1, func(o Object) bool {
+		err := lineage.forEach(b, Log, bases[0].Index+1, func(o Object) bool {
 			if isRecent(o) {
 				end = min(end, o.Index-1)
 			}
@@ -89,7 +88,12 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 			}
 			return beyond < pruneLookahead
 		})
-		bases = upTo(bases, end)
+		return upTo(bases, end), err
+	}
+	bases, err := listExpired(FullBackup)
+	checked := len(bases) > 1 // usually nothing precedes a single one, which saves a long listing
+	if err == nil && checked {
+		bases, err = checkSegments(bases)
 	}
 	if bases = trimUnusable(bases); err != nil || len(bases) == 0 {
 		return 0, err
@@ -99,7 +103,10 @@ func (r Retention) Prune(b port.Bucket, history string, now time.Time,
 		seen++
 		return o.Index <= oldestKept.Index && seen <= limit
 	})
-	if err != nil {
+	if err == nil && !checked && len(logs) > 0 { // they continue a predecessor
+		_, err = checkSegments(bases)
+	}
+	if err != nil || bypassed[oldestKept] {
 		return 0, err
 	}
 	etcds, err := listExpired(Etcd)

@@ -92,8 +92,6 @@ var (
 // A client is not served in time, although a quorum works. Each of these needs a measurement that
 // etcd does no better, and a line in the manual: sim/DESIGN.md lists both.
 var (
-	LostCluster = exemption("lost cluster",
-		"random damage has cost the quorum, so a disaster runbook replaces the later phases")
 	ErraticMember = exemption("erratic member",
 		"a member outside the core loses some of its messages")
 	SlowConnection = exemption("slow connection",
@@ -116,6 +114,8 @@ var (
 
 // A liveness check gives no verdict, as the run has not met its precondition.
 var (
+	LostCluster = exemption("lost cluster",
+		"random damage has cost the quorum, so a disaster runbook replaces the later phases")
 	LateTerm = exemption("late term",
 		"a higher term from the time of the faults arrives late; the check starts over")
 	RefusedProbe = exemption("refused probe",

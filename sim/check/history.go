@@ -20,7 +20,13 @@ const invariantHistory = "a compaction or a snapshot keeps every readable revisi
 
 // histories has, for each compact revision, a hash of the keys at that revision, followed by a hash
 // of each event from there on. It is never iterated.
-type histories map[int64][]uint64
+type histories map[int64][]historyItem
+
+// historyItem is one of those hashes, and the revision from which a view must have it.
+type historyItem struct {
+	revision int64
+	hash     uint64
+}
 
 // recordHistory records what must remain after a compaction that no member has applied yet.
 func (ps *processState) recordHistory(revision int64) {
@@ -63,12 +69,12 @@ func (c *Checks) compareHistory(v *statemachine.View, from int64) (difference st
 func (h histories) compare(v *statemachine.View, from int64) string {
 	known, position := h[from], 0
 	defer func() { h[from] = known }()
-	matches := func(hash uint64) bool {
+	matches := func(revision int64, hash uint64) bool {
 		if position == len(known) {
-			known = append(known, hash)
+			known = append(known, historyItem{revision, hash})
 		}
 		position++
-		return known[position-1] == hash
+		return known[position-1].hash == hash
 	}
 	all := []byte{0}
 	keys, err := v.Range(&pb.RangeRequest{Key: all, RangeEnd: all, Revision: from, KeysOnly: true})
@@ -79,7 +85,7 @@ func (h histories) compare(v *statemachine.View, from int64) string {
 	for _, kv := range keys.Response().GetKvs() {
 		sum += hashVersion(kv.GetKey(), kv.GetModRevision(), kv.GetVersion())
 	}
-	if !matches(sum) {
+	if !matches(from, sum) {
 		return fmt.Sprintf("other keys at revision %d than the cluster had", from)
 	}
 	events, err := v.Events(from)
@@ -88,10 +94,13 @@ func (h histories) compare(v *statemachine.View, from int64) string {
 	}
 	for e, ok := events.Next(); ok; e, ok = events.Next() {
 		size, _ := e.Sizes(false)
-		if !matches(hashVersion(e.Key(), e.Revision().Main, int64(size))) {
+		if !matches(e.Revision().Main, hashVersion(e.Key(), e.Revision().Main, int64(size))) {
 			return fmt.Sprintf("an event of %q at revision %d, where the cluster had another",
 				e.Key(), e.Revision().Main)
 		}
+	}
+	if position < len(known) && known[position].revision <= v.Revision() {
+		return fmt.Sprintf("too few events at revision %d", known[position].revision)
 	}
 	return ""
 }

@@ -118,9 +118,11 @@ func goOnFrom(r *Run, s *cluster.Replica, end wal.LogEnd, mayBeStale bool, rng *
 // awaitSoleLeader starts the only member of a new history, which must lead, and apply more than the
 // entry at index. With gap, it must not reuse a revision of the old history.
 func awaitSoleLeader(r *Run, s *cluster.Replica, index uint64, gap bool) {
+	s.Cluster.Setup.Publishing = true // as in production, where that entry brings the gap
 	s.Start(true)
 	leads := r.await("the recovered member to lead", func() bool {
-		return s.Cluster.Leader() != nil && s.Process.Member.Status().Applied > index
+		return s.Cluster.Leader() != nil && s.Process.Published > 0 &&
+			s.Process.Member.Status().Applied > index
 	})
 	if !leads || !gap {
 		return
@@ -172,6 +174,15 @@ func salvageFrom(r *Run, s *cluster.Replica, intact offline.DataSummary) {
 		r.Failf(invariantGoesOn, "%s: %v", s.Name, err)
 	}
 	awaitSoleLeader(r, s, 0, false)
+	if r.Failure != nil {
+		return
+	}
+	v := s.Process.Member.AcquireView()
+	defer v.Release()
+	if v.Revision() < intact.Revision {
+		r.Failf(invariantSalvage, "%s goes on from revision %d, but had all up to %d", s.Name,
+			v.Revision(), intact.Revision)
+	}
 }
 
 // recoverDir runs `detcdutl recover` on a member's directory. id is that of the new cluster, and

@@ -1,9 +1,11 @@
 package damage
 
 import (
+	"errors"
 	"slices"
 	"time"
 
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
@@ -37,6 +39,8 @@ type oldCopy struct {
 type fork struct {
 	event uint64
 	cause skips.Exemption
+	// stopped is set once that event is over, and all members are down.
+	stopped bool
 }
 
 // startTime is when a process started.
@@ -66,16 +70,22 @@ func recordStart(p *cluster.Process) {
 	if c := diskOf(p.Replica).unsafeCopy; c != nil && c.startedAt == 0 {
 		c.startedAt = now
 	}
+	if d := diskOf(p.Replica); d.corrupt && !d.erased {
+		log, err := wal.Verify(p.Replica.Host.Disk("wal").Durable())
+		d.erased = errors.Is(err, port.ErrNotExist) || err == nil && log.End().Term <= bootstrapTerm
+	}
 }
+
+func erased(s *cluster.Replica) bool { return diskOf(s).erased }
 
 // onUnsafeCopy reports whether a member still lacks what an unsafe copy has made it forget.
 func onUnsafeCopy(s *cluster.Replica) bool {
 	return diskOf(s).unsafeCopy != nil && !s.Gone && (s.Behind > 0 || s.LacksUpTo > 0)
 }
 
-func (l *Ledger) mayBootstrap() bool {
+func (l *Ledger) mayBootstrap(lostAll func(*cluster.Replica) bool) bool {
 	return slices.ContainsFunc(l.checks.Replicas, func(s *cluster.Replica) bool {
-		return Wiped(s) && !s.Gone && l.couldBootstrap(s)
+		return Wiped(s) && !s.Gone && l.couldBootstrap(s, lostAll)
 	})
 }
 
@@ -84,13 +94,13 @@ func (l *Ledger) excuses(f *cluster.Failure) bool {
 	c := l.checks
 	switch {
 	case l.forked != nil:
-		return l.forked.event == c.World.Count() // the member finishes its turn
+		return !l.forked.stopped && l.forked.event == c.World.Count() // the member finishes its turn
 	case !l.exceeded || !slices.Contains(forkInvariants, f.Invariant):
 		return false
-	case l.mayBootstrap():
-		l.forked = &fork{c.World.Count(), skips.AllDisksLost}
+	case l.mayBootstrap(erased):
+		l.forked = &fork{event: c.World.Count(), cause: skips.AllDisksLost}
 	case f.Invariant != invariantNoReturn && slices.ContainsFunc(c.Replicas, l.unopposed):
-		l.forked = &fork{c.World.Count(), skips.UnopposedCopy}
+		l.forked = &fork{event: c.World.Count(), cause: skips.UnopposedCopy}
 	default:
 		return false
 	}
@@ -98,11 +108,12 @@ func (l *Ledger) excuses(f *cluster.Failure) bool {
 	c.Story.Highlight("the log forks (%s), and all members are stopped", l.forked.cause.Name)
 	c.Story.Say("the fork: %s", f.Message)
 	c.On.Stepped.Add(func() {
-		if l.forked.event == c.World.Count() {
+		if !l.forked.stopped {
 			for _, s := range c.Replicas {
 				s.Absent = true
 				s.Crash(false)
 			}
+			l.forked.stopped = true
 		}
 	})
 	return true
@@ -120,10 +131,13 @@ func (l *Ledger) unopposed(s *cluster.Replica) bool {
 	if c.Setup.Node.DisablePreVote || c.Older != 0 || old.last <= l.changedAt {
 		return true
 	}
-	effects := c.Effects.ActiveWithin(old.startedAt+1, c.World.Now())
+	effects := slices.DeleteFunc(c.Effects.ActiveWithin(old.startedAt+1, c.World.Now()), l.harmless)
+	// The copy and one voter are a quorum of three. Among more, that voter needs other links too.
+	needsOthers := len(c.Voters()) > 3
 	disturbed := func(o *cluster.Replica) bool {
 		return slices.ContainsFunc(effects, func(e effect.Span) bool {
-			return e.Host == o.Host || e.Peer == o.Host
+			atCopy, atVoter := e.Host == s.Host || e.Peer == s.Host, e.Host == o.Host || e.Peer == o.Host
+			return (atCopy || atVoter) && (e.Peer == nil || needsOthers) || atCopy && atVoter
 		})
 	}
 	earlier := c.Effects.ActiveWithin(old.startedAt-reconnectWithin, old.startedAt)
@@ -138,5 +152,16 @@ func (l *Ledger) unopposed(s *cluster.Replica) bool {
 		log, err := wal.Verify(o.Host.Disk("wal").Durable())
 		return err == nil && !c.CommittedEnd().After(log.End())
 	}
-	return disturbed(s) || !slices.ContainsFunc(old.informed, responds)
+	return !slices.ContainsFunc(old.informed, responds)
+}
+
+// harmless reports whether an effect is too weak to delay a census or an election.
+func (l *Ledger) harmless(e effect.Span) bool {
+	switch e.Kind {
+	case effect.SlowDisk, effect.SlowLane:
+		return e.Value.(int) <= 200
+	case effect.SlowLink:
+		return e.Value.(time.Duration) <= l.checks.Setup.ElectionTimeout()/20
+	}
+	return false
 }

@@ -45,6 +45,8 @@ type Ledger struct {
 type disk struct {
 	// corrupt is set once a fault may have changed the member's files.
 	corrupt bool
+	// erased is set once a corrupt member has started without any entry of a leader.
+	erased bool
 	// initialized is set once it has taken part in Raft on this disk, and joined once that was
 	// after the bootstrap.
 	initialized, joined bool

@@ -29,7 +29,7 @@ const (
 // Expected returns the outcome of all damage so far. Repairs can improve it.
 func (l *Ledger) Expected() Outcome {
 	switch {
-	case l.exceeded && (l.mayBootstrap() || slices.ContainsFunc(l.checks.Replicas, onUnsafeCopy)):
+	case l.exceeded && (l.mayBootstrap(Corrupt) || slices.ContainsFunc(l.checks.Replicas, onUnsafeCopy)):
 		return MayFork
 	case l.forked != nil || !l.HasQuorum():
 		return MayStop
@@ -93,21 +93,22 @@ func (l *Ledger) IfDamaged(s *cluster.Replica) Outcome {
 
 // IfWiped is IfDamaged for a fault after which the member starts on an empty disk.
 func (l *Ledger) IfWiped(s *cluster.Replica) Outcome {
-	if l.couldBootstrap(s) {
+	if l.couldBootstrap(s, Corrupt) { // it may lose all its files
 		return MayFork
 	}
 	return l.IfDamaged(s)
 }
 
 // couldBootstrap reports whether a member's flags could begin a second history after a wipe. That
-// takes all initial members, which may be a minority of a cluster that has grown.
-func (l *Ledger) couldBootstrap(s *cluster.Replica) bool {
+// takes all initial members, which may be a minority of a cluster that has grown. lostAll
+// reports whether a member that has joined counts as empty.
+func (l *Ledger) couldBootstrap(s *cluster.Replica, lostAll func(*cluster.Replica) bool) bool {
 	if s.Joins != nil {
 		return false // it gets --initial-cluster-state=existing with its new disk
 	}
 	candidates := 0
 	for _, o := range l.checks.Replicas {
-		empty := o == s || !diskOf(o).joined || Corrupt(o)
+		empty := o == s || !diskOf(o).joined || lostAll(o)
 		if o.Joins == nil && !o.Gone && empty && !(o.Flags.JoinExisting && l.HasDiskIDs()) {
 			candidates++
 		}

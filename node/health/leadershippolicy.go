@@ -149,7 +149,8 @@ func (t leadershipPolicy) next(l *leadership) (leadershipPolicy, move) {
 	if !l.needsSlowVoter() {
 		t.fastAt = l.now
 	}
-	slow := l.now.Sub(t.fastAt) > stuckTimeouts*l.election // longer than one peak is reported
+	// One stall counts as stuck before this, although its peak is reported after its end.
+	slow := l.now.Sub(t.fastAt) > (stuckTimeouts+2*peakTimeouts)*l.election
 	troubled := own > avoids || stuck || lacksSpace || slow
 	t.transferred = t.transferred && troubled
 	wantsOut := troubled || own == avoids && l.successor(l.isPreferred) != nil

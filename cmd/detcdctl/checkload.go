@@ -156,21 +156,29 @@ func (l *checkLoad) awaitEndpoints(ctx context.Context, deleted *clientv3.Delete
 	for i, c := range l.connections {
 		e, name := &l.endpoints[i], c.Endpoints()[0]
 		if !e.answered.Load() {
-			return "no call succeeded at " + name
+			return "no linearizable call succeeded at " + name
 		}
 		if e.reached.Load() >= last || !l.serves(ctx, c) {
 			continue
 		}
-		waiting, cancel := context.WithTimeout(ctx, 3*watcherLifetime+l.timeout)
-		for waiting.Err() == nil && e.reached.Load() < last {
-			sleepUnlessDone(waiting, 10*time.Millisecond)
-		}
-		cancel()
+		l.awaitWatcher(ctx, e, last)
 		if reached := e.reached.Load(); reached < last && l.serves(ctx, c) {
 			return fmt.Sprintf("the watcher at %s stopped at revision %d of %d", name, reached, last)
 		}
 	}
 	return ""
+}
+
+// awaitWatcher waits until an endpoint's watcher has reached a revision, or stops advancing.
+func (l *checkLoad) awaitWatcher(ctx context.Context, e *checkEndpoint, revision int64) {
+	reached, advancedAt := e.reached.Load(), time.Now()
+	for ctx.Err() == nil && reached < revision &&
+		time.Since(advancedAt) < 3*watcherLifetime+l.timeout {
+		sleepUnlessDone(ctx, 10*time.Millisecond)
+		if now := e.reached.Load(); now > reached {
+			reached, advancedAt = now, time.Now()
+		}
+	}
 }
 
 // serves reports whether an endpoint answers a linearizable read.
@@ -196,7 +204,9 @@ func (l *checkLoad) deleteKeys() (*clientv3.DeleteResponse, error) {
 		deleted, err := l.connections[i%len(l.connections)].Delete(ctx, l.prefix,
 			clientv3.WithPrefix(), clientv3.WithPrevKV())
 		cancel()
-		if err == nil || errors.Is(err, rpctypes.ErrPermissionDenied) || time.Now().After(deadline) {
+		triedAll := i+1 >= len(l.connections)
+		if err == nil || errors.Is(err, rpctypes.ErrPermissionDenied) ||
+			triedAll && time.Now().After(deadline) {
 			return deleted, err
 		}
 		time.Sleep(errorPause)
@@ -254,10 +264,14 @@ type checkClient struct {
 func (c *checkClient) step(ctx context.Context) {
 	call, cancel := context.WithTimeout(context.Background(), c.timeout)
 	defer cancel()
-	err := c.randomCall(call)
+	var err error
+	if rand.IntN(20) == 0 { // even a partitioned member answers this
+		err = c.get(call, rand.IntN(checkKeys), clientv3.WithSerializable())
+	} else if err = c.randomCall(call); err == nil {
+		c.endpoint.answered.Store(true)
+	}
 	if err == nil {
 		c.succeeded.Add(1)
-		c.endpoint.answered.Store(true)
 		return
 	}
 	c.failed.Add(1)
@@ -274,10 +288,8 @@ func (c *checkClient) randomCall(ctx context.Context) (err error) {
 	key := c.key(i)
 	value := fmt.Sprint(c.values.Add(1)) // unique, so that a read names its write
 	switch n := rand.IntN(100); {
-	case n < 35:
-		return c.get(ctx, i)
 	case n < 40:
-		return c.get(ctx, i, clientv3.WithSerializable())
+		return c.get(ctx, i)
 	case n < 47:
 		_, err = c.kv.Get(ctx, c.prefix, clientv3.WithPrefix())
 	case n < 50:

@@ -189,7 +189,7 @@ func TestCheckLinearizability_NeedsEveryEndpoint(t *testing.T) {
 		refusing(t), "none")
 	for other, want := range map[string]string{
 		silent:      "the watcher at " + silent + " stopped",
-		unavailable: "no call succeeded at " + unavailable,
+		unavailable: "no linearizable call succeeded at " + unavailable,
 	} {
 		a, stdout, stderr := inProcess("detcdctl")
 		code := a.run([]string{"check", "linearizability", "--duration=1s", "--endpoints",

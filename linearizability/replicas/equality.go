@@ -22,6 +22,9 @@ func (e *Equality) At(index uint64) (hash uint64, known bool) {
 	return report.hash, known
 }
 
+// Forget drops the state hash after an entry, as a recovery has rewritten that state.
+func (e *Equality) Forget(index uint64) { delete(e.seen, index) }
+
 // Observe checks a member's state hash after it applies the entry at index, or installs a snapshot
 // up to it.
 func (e *Equality) Observe(member, index, hash uint64) *observed.Violation {

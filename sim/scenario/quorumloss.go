@@ -211,6 +211,7 @@ func recoverOffline(r *Run, first *cluster.Replica, rng *prng.Source) *cluster.R
 		index, err := recoverDir(r, s, id, others)
 		if err == nil {
 			r.Memberships.ForcedNewCluster(index)
+			r.Checks.States.Forget(index) // it has other members now
 		}
 		return err
 	})

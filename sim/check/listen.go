@@ -35,6 +35,7 @@ func New(cl *cluster.Cluster) *Checks {
 	c.addCopyChecks()
 	c.addRemovalChecks()
 	c.addImageSteps()
+	c.addFollowerChecks()
 	c.addQuorumChecks()
 	c.addAcknowledgedChecks(cl)
 	c.On.Rival.Add(c.addAcknowledgedChecks)

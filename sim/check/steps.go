@@ -43,12 +43,15 @@ type stepState struct {
 	changeIndex uint64
 	// admittedAt is the entry that added each member, or the later one that admitted its disk.
 	admittedAt map[uint64]uint64
+	// offeredAt is the last applied entry when a leader last began to send each member a snapshot.
+	offeredAt map[port.MemberID]uint64
 }
 
 func newStepState() stepState {
 	return stepState{electedAt: map[uint64]int64{}, sentAt: map[uint64]int64{},
 		proposedAt: map[uint64]int64{}, departing: map[uint64]bool{},
-		durableEnds: map[uint64]wal.LogEnd{}, admittedAt: map[uint64]uint64{}}
+		durableEnds: map[uint64]wal.LogEnd{}, admittedAt: map[uint64]uint64{},
+		offeredAt: map[port.MemberID]uint64{}}
 }
 
 // beforeTurnEnd checks that the turn's calls into the member have published all that they applied.

@@ -35,7 +35,8 @@ var incidents = []struct {
 		`m0 +! became unhealthy \(wal_stalled\)`, `m0 +a WAL write was stalled for \d`,
 		`! m[12] was elected leader in term \d+: m0 (handed .* \(wal_stalled\)|stepped down)`}},
 	{"partition", stagePartition, []string{
-		`m0 +! became unhealthy \(no_quorum\)`, `! lost the connection to m0: no response`,
+		`m0\S* +! became unhealthy \(no_quorum\)`, // so do the others, after a split vote
+		`! lost the connection to m0: no response`,
 		`! m[12] was elected leader in term \d+: m0 was silent for an election timeout`}},
 	{"NOSPACE", stageNoSpace, []string{
 		`m0 +! rejected a write that exceeds the quota of 4.0 MiB`, `! NOSPACE alarm of m0 was raised`}},

@@ -404,3 +404,29 @@ func TestElection_AHungMemberGrantsNoPreVote(t *testing.T) {
 		t.Errorf("the term has risen from %d to %d", term, got)
 	}
 }
+
+// The leader of five is cut from two members, so each write needs the disk of member 2. The others
+// could elect a leader that does not.
+func TestHandover_AQuorumWithAStallingDiskGivesWay(t *testing.T) {
+	for _, lasts := range []bool{false, true} {
+		c := newCluster(t, 5, nil)
+		l := c.elect(1).raised()
+		c.lose = func(from, to port.MemberID, _ []byte) bool {
+			return from == 1 && to > 3 || to == 1 && from > 3
+		}
+		c.run(5 * time.Second)
+		term := l.member.env.Term()
+		stays := func() bool { return l.leads() && l.member.env.Term() == term }
+		c.testMember(2).stall(3 * time.Second)
+		for end := c.now() + 20*time.Second; c.now() < end && stays(); {
+			l.propose(put("k", 0))
+			c.run(time.Second)
+			if !lasts {
+				c.testMember(2).stall(0)
+			}
+		}
+		if stays() == lasts {
+			t.Errorf("the stalls last: %v, and the leader stays: %v", lasts, stays())
+		}
+	}
+}

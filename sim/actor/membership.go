@@ -15,6 +15,7 @@ import (
 	"github.com/detcd/detcd/node/request"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
+	"github.com/detcd/detcd/sim/fault/damage"
 	"github.com/detcd/detcd/sim/report/story"
 	"github.com/detcd/detcd/sim/world"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -189,6 +190,7 @@ func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID f
 		if index := reply.Entry; ok {
 			run.Story.Say("the membership operator receives: %v, from entry %d", resp, index)
 			run.Counts.Changes++
+			checkCommitDurable(mo.At, index)
 			if id := memberID(resp); id != 0 {
 				run.Violated(run.Checks.Changes.Acknowledged(id, index, isVoter, isLearner, run.Memberships.At(index)))
 			}
@@ -209,6 +211,18 @@ func requestChange[Resp any](mo *membershipOperator, r proto.Message, memberID f
 			mo.retrySoon()
 		}
 	})
+}
+
+// checkCommitDurable checks a member that has answered a change. The operator may now stop a
+// removed member, so this one must still know of the change after a power loss.
+func checkCommitDurable(s *cluster.Replica, index uint64) {
+	if s.Process == nil || s.Removed || damage.Damaged(s) {
+		return
+	}
+	if durable := s.Process.Member.Progress().Durable.Commit; durable < index {
+		s.Cluster.Failf("an answered membership change outlasts a power loss",
+			"%s has answered entry %d, but its durable commit index is %d", s.Name, index, durable)
+	}
 }
 
 // checkRepeatedChange describes a wrong reply to a change that was already made, or returns "".

@@ -86,7 +86,9 @@ func mostRecent(r *Run, members []*cluster.Replica) (best *cluster.Replica, end 
 // ends at end. Only the latter accepts a copy that may be marked as stale.
 func goOnFrom(r *Run, s *cluster.Replica, end wal.LogEnd, mayBeStale bool, rng *prng.Source) {
 	next := s.Cluster
-	if r.Checks.CommittedEnd().After(end) {
+	committed := r.Checks.CommittedEnd()
+	onFork := r.Clients.Damage.Forked() && end.Term > committed.Term
+	if committed.After(end) || onFork {
 		markLossyForce.Hit()
 		r.Checks.AllowLoss(next, skips.RequestedLoss)
 	}

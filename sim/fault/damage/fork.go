@@ -136,7 +136,8 @@ func (l *Ledger) unopposed(s *cluster.Replica) bool {
 	needsOthers := len(c.Voters()) > 3
 	disturbed := func(o *cluster.Replica) bool {
 		return slices.ContainsFunc(effects, func(e effect.Span) bool {
-			atCopy, atVoter := e.Host == s.Host || e.Peer == s.Host, e.Host == o.Host || e.Peer == o.Host
+			atCopy := e.Host == s.Host || e.Peer == s.Host
+			atVoter := e.Host == o.Host || e.Peer == o.Host
 			return (atCopy || atVoter) && (e.Peer == nil || needsOthers) || atCopy && atVoter
 		})
 	}

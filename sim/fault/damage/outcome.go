@@ -29,7 +29,8 @@ const (
 // Expected returns the outcome of all damage so far. Repairs can improve it.
 func (l *Ledger) Expected() Outcome {
 	switch {
-	case l.exceeded && (l.mayBootstrap(Corrupt) || slices.ContainsFunc(l.checks.Replicas, onUnsafeCopy)):
+	case l.exceeded && (l.mayBootstrap(Corrupt) ||
+		slices.ContainsFunc(l.checks.Replicas, onUnsafeCopy)):
 		return MayFork
 	case l.forked != nil || !l.HasQuorum():
 		return MayStop

@@ -6,25 +6,31 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // Of two members one is lost as its removal is asked for. So the log has a removal that leaves one
 // member, and is never committed.
 func TestForceNewCluster_CommitsAnOpenChange(t *testing.T) {
-	c := node.NewCluster(t, 2, nil)
-	one := c.Elect(1).Raised()
-	c.TestMember(2).Kill()
-	c.Until("the removal is given up", one.Change(logentry.Remove, 2))
-	one.Kill()
-	if _, changed, err := offline.ForceNewCluster(one.Config(), one.Ports()); !changed ||
-		err != nil {
-		t.Fatalf("changed: %v, error %v", changed, err)
+	// Without a gap, as in a shadow, that change is the only reason to act.
+	for _, known := range []format.Version{format.Newest, format.Gaps - 1} {
+		c := node.NewCluster(t, 2, func(c *core.Config) { c.KnownFormat = known })
+		one := c.Elect(1)
+		c.Run(5 * time.Second)
+		c.TestMember(2).Kill()
+		c.Until("the removal is given up", one.Change(logentry.Remove, 2))
+		one.Kill()
+		if _, changed, err := offline.ForceNewCluster(one.Config(), one.Ports()); !changed ||
+			err != nil {
+			t.Fatalf("format %d: changed: %v, error %v", known, changed, err)
+		}
+		one.Open()
+		c.Leader()
 	}
-	one.Open()
-	c.Leader()
 }
 
 // The members that were thrown out may be a majority that goes on. No start listens to them.

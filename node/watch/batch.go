@@ -22,8 +22,9 @@ const (
 type batch struct {
 	events    []mvcc.Event
 	encoded   []byte
-	ends      []int // ends[i] is where the i-th event ends in encoded
-	next      int64 // the first revision not scanned
+	shared    [][]byte // as Response.Shared, for a batch of one large event
+	ends      []int    // ends[i] is where the i-th event ends in encoded
+	next      int64    // the first revision not scanned
 	cost      int
 	scanned   int // number of events scanned
 	revisions int // approximate number of revisions in events
@@ -41,8 +42,7 @@ type batchLimits struct {
 	memory int // hard limit
 	// revisionCost is the cost of the responses for each revision with matching events.
 	revisionCost int
-	// encodings, if not nil, caches events of at least sharedMinBytes.
-	encodings      *Encodings
+	// sharedMinBytes is the size from which an event gets its own batch, and is not copied.
 	sharedMinBytes int
 	inMemoryOnly   bool // forbids disk reads
 }
@@ -59,7 +59,8 @@ func (l *batchLimits) splitsBatch(priorEvents, priorBytes, eventBytes, totalByte
 	if priorEvents == 0 {
 		return false
 	}
-	return totalBytes > min(l.bytes, l.memory) || l.encodings != nil && (eventBytes >= l.sharedMinBytes || priorEvents == 1 && priorBytes >= l.sharedMinBytes)
+	return totalBytes > min(l.bytes, l.memory) || eventBytes >= l.sharedMinBytes ||
+		priorEvents == 1 && priorBytes >= l.sharedMinBytes
 }
 
 var markBatchFull = mark.New("a revision does not fit into the current watch response")
@@ -71,6 +72,7 @@ func (b *batch) fill(events mvcc.EventIterator, c *cohort, from, until int64, li
 	b.events = b.events[:0]
 	b.ends = b.ends[:0]
 	b.encoded = nil
+	b.shared = nil
 	b.next = until + 1
 	b.cost = 0
 	b.scanned = 0
@@ -131,9 +133,8 @@ func (b *batch) fill(events mvcc.EventIterator, c *cohort, from, until int64, li
 		err = errNotInMemory
 	case !b.large && size > limits.memory: // all events belong to one revision
 		err = errMemoryLimit
-	case len(b.events) == 1 && limits.encodings != nil && size >= limits.sharedMinBytes:
-		b.encoded, err = limits.encodings.encode(&b.events[0], prevKV, size)
-		b.ends = append(b.ends, size)
+	case len(b.events) == 1 && size >= limits.sharedMinBytes:
+		err = b.share(prevKV)
 	case len(b.events) > 0:
 		err = b.encode(make([]byte, 0, size), prevKV)
 	}
@@ -155,11 +156,40 @@ func (b *batch) encode(buf []byte, prevKV bool) (err error) {
 	return err
 }
 
+// sharedBytesDefault is the default of Options.SharedBytes. Copying an event of this size costs
+// more than a response of its own.
+const sharedBytesDefault = 8 << 10
+
+// maxEventHeadBytes bounds the tags, lengths and type of an encoded event.
+const maxEventHeadBytes = 24
+
+var markEventShared = mark.New("a large event is sent from the store's own memory")
+
+// share encodes the batch's only event around its stored key-values, without copying them. All
+// streams then send the same memory, so clients that do not read cost little.
+func (b *batch) share(prevKV bool) error {
+	e := &b.events[0]
+	if err := e.Load(prevKV); err != nil {
+		return err
+	}
+	markEventShared.Hit()
+	kv, prev := encodedKVs(*e, prevKV)
+	b.encoded = appendEventHead(make([]byte, 0, maxEventHeadBytes), kv, prev, e.Deleted())
+	b.ends = append(b.ends, len(b.encoded))
+	b.shared = [][]byte{kv}
+	if prev != nil {
+		spare := b.encoded[len(b.encoded):]
+		b.shared = [][]byte{kv, pbfield.BeginMessage(spare, fieldEventPrevKV, len(prev)), prev}
+	}
+	return nil
+}
+
 // clearEvents drops the events, so that the scratch slice keeps no versions alive.
 func (b *batch) clearEvents() {
 	clear(b.events)
 	b.events = b.events[:0]
 	b.encoded = nil
+	b.shared = nil
 }
 
 // scratchEvents is the largest event capacity that a stream keeps between steps. It saves live
@@ -224,16 +254,25 @@ func sizeEventField(e mvcc.Event, prevKV bool) int {
 // appendEventField appends an `events` field of a WatchResponse: an mvccpb.Event{type, kv,
 // prev_kv}. The type PUT is 0, and is omitted. The event must be loaded.
 func appendEventField(dst []byte, e mvcc.Event, prevKV bool) []byte {
-	kv, deleted := e.EncodedKV(), e.Deleted()
-	var prev []byte
-	if prevKV {
-		prev = e.EncodedPrevKV()
-	}
-	dst = pbfield.BeginMessage(dst, fieldEvents, eventSize(len(kv), len(prev), deleted))
-	dst = pbfield.AppendBool(dst, fieldEventType, deleted)
-	dst = pbfield.AppendMessage(dst, fieldEventKV, kv)
+	kv, prev := encodedKVs(e, prevKV)
+	dst = append(appendEventHead(dst, kv, prev, e.Deleted()), kv...)
 	if prev != nil {
 		dst = pbfield.AppendMessage(dst, fieldEventPrevKV, prev)
 	}
 	return dst
+}
+
+// encodedKVs returns the kv of a loaded event, and its prev_kv if that is wanted and exists.
+func encodedKVs(e mvcc.Event, prevKV bool) (kv, prev []byte) {
+	if prevKV {
+		prev = e.EncodedPrevKV()
+	}
+	return e.EncodedKV(), prev
+}
+
+// appendEventHead appends what precedes kv in an `events` field.
+func appendEventHead(dst, kv, prev []byte, deleted bool) []byte {
+	dst = pbfield.BeginMessage(dst, fieldEvents, eventSize(len(kv), len(prev), deleted))
+	dst = pbfield.AppendBool(dst, fieldEventType, deleted)
+	return pbfield.BeginMessage(dst, fieldEventKV, len(kv))
 }

@@ -24,7 +24,10 @@ type Response struct {
 	CompactRevision int64
 	CancelReason    string
 	Events          []byte // the encoded `events` fields; shared between watchers, and read-only
-	EventCount      int
+	// Shared, if not nil, continues Events, which then only begins one large event: its kv, and then
+	// perhaps the tag and length of its prev_kv, and that. The key-values are the store's own.
+	Shared     [][]byte
+	EventCount int
 	// Large, if not nil, replaces Events; Fragment then means that the events are sent in
 	// fragments. Send such a response with Messages or Large.Pieces. An InMemory step returns none.
 	Large *Large
@@ -60,13 +63,30 @@ func (r *Response) Append(dst []byte, header []byte) []byte {
 	dst = pbfield.AppendInt(dst, fieldCompactRevision, r.CompactRevision)
 	dst = pbfield.AppendBytes(dst, fieldCancelReason, []byte(r.CancelReason))
 	dst = pbfield.AppendBool(dst, fieldFragment, r.Fragment)
-	return append(dst, r.Events...)
+	return r.appendEvents(dst)
+}
+
+func (r *Response) appendEvents(dst []byte) []byte {
+	dst = append(dst, r.Events...)
+	for _, part := range r.Shared {
+		dst = append(dst, part...)
+	}
+	return dst
+}
+
+// EventBytes returns the size of the encoded events, unless they are Large.
+func (r *Response) EventBytes() int {
+	bytes := len(r.Events)
+	for _, part := range r.Shared {
+		bytes += len(part)
+	}
+	return bytes
 }
 
 // Message returns r as a protobuf message with header h. It sets h.Revision.
 func (r *Response) Message(h *pb.ResponseHeader) *pb.WatchResponse {
 	m := &pb.WatchResponse{}
-	if err := proto.Unmarshal(r.Events, m); err != nil {
+	if err := proto.Unmarshal(r.appendEvents(nil), m); err != nil {
 		panic("watch: events do not decode: " + err.Error())
 	}
 	if h != nil {

@@ -52,11 +52,8 @@ type Options struct {
 	// the number of log events to scan per key that it visited (default WalkPerLookupDefault).
 	Seek        mvcc.SeekLimits
 	WalkPerLook int
-	// Encodings shares large encoded events among streams. If it is nil, each stream encodes its
-	// own.
-	Encodings *Encodings
-	// SharedBytes is the minimum size of a shared event (default 64 KiB, or 8 KiB for live
-	// watchers).
+	// SharedBytes is the minimum size of an event that is not copied (default 8 KiB); see
+	// Response.Shared.
 	SharedBytes int
 	// Authorize authorizes the stream's client to read a key range, given in the API's form, in v.
 	// It is called for each new watch, with creating set, and for all watches when users or roles

@@ -25,7 +25,6 @@ import (
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/core"
-	"github.com/detcd/detcd/node/watch"
 	"github.com/detcd/detcd/sim/check"
 	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/cluster"
@@ -160,8 +159,6 @@ func New(checks *check.Checks) *Clients {
 type processState struct {
 	runtime *callRuntime
 	leader  leaderState
-	// encodings are shared by the watch streams.
-	encodings watch.Encodings
 }
 
 func stateOf(p *cluster.Process) *processState { return cluster.Local[processState](p) }

@@ -250,7 +250,7 @@ func (l *Link) Send(response any) error {
 // SendWatchResponses implements serve.Transport. The events of a large response are read as it is
 // pushed.
 func (l *Link) SendWatchResponses(out []watch.Response) (int, error) {
-	l.checkReserved(len(out[0].Events))
+	l.checkReserved(out[0].EventBytes())
 	return l.front.SendWatchResponses(out[:1])
 }
 

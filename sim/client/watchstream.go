@@ -58,7 +58,6 @@ func NewWatchStream(w *Watcher) *watchStream {
 		Ended: make(map[*watches.Record]bool), record: &watches.Stream{}, server: serverWatches{byID: make(map[int64]*watches.Record)},
 		initialRNG: [2]uint64{w.Rand.State(), w.Packs.State()}}
 	s.options = w.Run.Setup.Watches.Draw(w.Rand, w.Packs)
-	s.options.Encodings = &stateOf(s.Res).encodings
 	s.packing.farBehind = cmp.Or(s.options.PackEvents, watch.PackEventsDefault)
 	s.credential = w.Who.Show()
 	s.Open = s.startCall

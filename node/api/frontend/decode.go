@@ -13,13 +13,33 @@ import (
 // copied, and must not be modified.
 func DecodeResponse(data mem.BufferSlice, m proto.Message) error {
 	r, isWatch := m.(*pb.WatchResponse)
-	if !isWatch || len(data) != 2 {
+	if !isWatch || len(data) < 2 {
 		return proto.Unmarshal(flatten(data), m)
 	}
 	if err := proto.Unmarshal(data[0].ReadOnlyData(), r); err != nil {
 		return err
 	}
+	if len(data) > 2 {
+		return appendSharedEvent(r, data[1:])
+	}
 	return appendEvents(r, data[1].ReadOnlyData())
+}
+
+// appendSharedEvent decodes the Events and Shared of a watch.Response.
+func appendSharedEvent(m *pb.WatchResponse, parts mem.BufferSlice) error {
+	kv, ok := readKeyValue(parts[1].ReadOnlyData())
+	e := &mvccpb.Event{Kv: kv}
+	m.Events = append(m.Events, e)
+	if kv.GetCreateRevision() == 0 { // a tombstone
+		e.Type = mvccpb.Event_DELETE
+	}
+	if ok && len(parts) == 4 {
+		e.PrevKv, ok = readKeyValue(parts[3].ReadOnlyData())
+	}
+	if !ok {
+		return errWire
+	}
+	return nil
 }
 
 // Fields in etcd's protocol files.

@@ -92,7 +92,7 @@ func NewServer(c ServerConfig) *Server {
 	s := &Server{Codec: newCodec(), Runtime: serve.New(serve.Config{
 		Admitter: &c.Admitter, Member: c.Member, Host: c.Host, Permits: c.Permits, Budget: c.Budget,
 		ElectionTimeout: election, LargePinned: cmp.Or(c.LargePinned, DefaultLargePinned),
-		Watch: watch.Options{FragmentBytes: MessageBytes(*limits), Encodings: new(watch.Encodings)},
+		Watch: watch.Options{FragmentBytes: MessageBytes(*limits)},
 		ProgressInterval: func() time.Duration {
 			if c.Jitter == nil {
 				return progress

@@ -13,10 +13,12 @@ type watchEncoder struct {
 	// header is the encoding of cachedHeader.
 	header       []byte
 	cachedHeader responseHeader
-	// message is the last response. Its parts are prefix and events.
-	message        encoded
-	parts          [2]mem.Buffer
-	prefix, events mem.SliceBuffer
+	// message is the last response. Its parts point to prefix and events, which has the response's
+	// Events and Shared.
+	message encoded
+	parts   [5]mem.Buffer
+	prefix  mem.SliceBuffer
+	events  [4]mem.SliceBuffer
 }
 
 // Encode encodes a WatchResponse. The next call overwrites the result, so the sender must have
@@ -24,12 +26,17 @@ type watchEncoder struct {
 func (e *watchEncoder) Encode(h responseHeader, r *watch.Response) *encoded {
 	withoutEvents := *r
 	withoutEvents.Events = nil
+	withoutEvents.Shared = nil
 	e.prefix = withoutEvents.Append(mark.Recycle(e.prefix), e.headerAt(h, r.Revision))
 	if r.Large != nil {
 		return lazyWatch(e.prefix, r.Large)
 	}
-	e.events, e.parts = r.Events, [2]mem.Buffer{&e.prefix, &e.events} // pointers avoid allocations
-	e.message.data = e.parts[:]
+	e.events = [4]mem.SliceBuffer{r.Events}
+	e.message.data = append(e.parts[:0], &e.prefix, &e.events[0]) // pointers avoid allocations
+	for i, part := range r.Shared {
+		e.events[i+1] = part
+		e.message.data = append(e.message.data, &e.events[i+1])
+	}
 	return &e.message
 }
 
@@ -49,7 +56,7 @@ const maxResponseOverhead = maxHeaderLen + 48
 func (e *watchEncoder) encodeSmall(c *Codec, h responseHeader, responses []watch.Response) (_ mem.BufferSlice, n int) {
 	size := 0
 	for ; n < len(responses) && responses[n].Large == nil; n++ {
-		responseSize := maxResponseOverhead + len(responses[n].Events) + len(responses[n].CancelReason)
+		responseSize := maxResponseOverhead + responses[n].EventBytes() + len(responses[n].CancelReason)
 		if size+responseSize > chunkSize.Get() {
 			break
 		}
@@ -84,4 +91,4 @@ func lazyWatch(before []byte, events *watch.Large) *encoded {
 }
 
 // Forget drops the reference to the events that were sent.
-func (e *watchEncoder) Forget() { e.events = nil }
+func (e *watchEncoder) Forget() { clear(e.events[:]) }

@@ -24,8 +24,7 @@ type Config struct {
 	Budget *Budget
 	// ElectionTimeout bounds a wait for a linearized view that a call can do without.
 	ElectionTimeout time.Duration
-	// Watch has the sizes and the shared encodings of watch streams. The runtime sets its
-	// functions.
+	// Watch has the sizes of watch streams. The runtime sets its functions.
 	Watch watch.Options
 	// ProgressInterval returns the time until a watch stream's next progress notifications.
 	ProgressInterval func() time.Duration

@@ -58,6 +58,9 @@ type Proposals struct {
 	// postponed is set while a batch waits for suspect to become false.
 	postponed bool
 	floor     floorState
+	// spareBuffers held the encodings of batches that were applied in this tick. Raft and the
+	// network copy an encoding, so fresh memory for each would be a quarter of a put's garbage.
+	spareBuffers [][]byte
 }
 
 var _ core.Proposer = (*Proposals)(nil)
@@ -184,6 +187,7 @@ func (p *Proposals) BeginTerm() {
 
 // Tick times out requests, and resends the batches that may have been lost.
 func (p *Proposals) Tick() {
+	p.spareBuffers = nil
 	p.warnIfBelowFloor()
 	p.expireUnsynced()
 	p.window.Tick(p.env.Now())
@@ -240,6 +244,9 @@ func (p *Proposals) Respond(sequence, index uint64, results []statemachine.Resul
 		if needsLocalSync(r, &results[i]) {
 			p.respondAfterSync(*r, applied(i))
 		}
+	}
+	if b.State.proposal.Change == nil { // the leader may still have a change in its queue
+		p.spareBuffers = append(p.spareBuffers, mark.Recycle(b.State.encoded))
 	}
 	requests := p.window.Finish(b)
 	if !p.env.TurnRequested() && p.window.Queued() {
@@ -407,7 +414,13 @@ func (p *Proposals) encodeBatch(b *proposalBatch) {
 		}
 	}
 	b.Seal()
-	b.State = batchState{proposal: e, encoded: e.Encode(p.env.Machine().Format()), term: first.term}
+	var buffer []byte
+	if last := len(p.spareBuffers) - 1; last >= 0 {
+		buffer = p.spareBuffers[last]
+		p.spareBuffers = p.spareBuffers[:last]
+	}
+	encoded := e.EncodeInto(buffer, p.env.Machine().Format())
+	b.State = batchState{proposal: e, encoded: encoded, term: first.term}
 }
 
 // newProposal returns the proposal for a batch of requests. It also records the time and the

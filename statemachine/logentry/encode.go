@@ -3,6 +3,7 @@ package logentry
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -29,7 +30,10 @@ const (
 // Encode encodes the proposal in the cluster's format version, or a raise in its target version.
 // It panics if a request cannot be encoded, for example because a string is not valid UTF-8. A
 // request that was received over gRPC can always be encoded.
-func (e *Proposal) Encode(in format.Version) []byte {
+func (e *Proposal) Encode(in format.Version) []byte { return e.EncodeInto(nil, in) }
+
+// EncodeInto is like Encode, but overwrites buffer if that is large enough.
+func (e *Proposal) EncodeInto(buffer []byte, in format.Version) []byte {
 	if e.Raise != 0 {
 		in = e.Raise
 	}
@@ -37,7 +41,7 @@ func (e *Proposal) Encode(in format.Version) []byte {
 		return e.encodeLegacy()
 	}
 	authors := in.Parts().Proposal >= format.Authors
-	out := append(make([]byte, 0, e.sizeHint()), byte(in), e.header(authors))
+	out := append(slices.Grow(buffer[:0], e.sizeHint()), byte(in), e.header(authors))
 	out = e.Origin.append(out)
 	if e.Trace != (TraceID{}) {
 		out = append(out, e.Trace[:]...)

@@ -33,7 +33,7 @@ const (
 	subReset           = 1
 )
 
-// encoderReuseBytesMax is the largest buffer that an encoder keeps for the next batch.
+// encoderReuseBytesMax is the largest buffer that an encoder keeps for a small batch.
 var encoderReuseBytesMax = mark.NewThreshold("wal.encoderReuseBytesMax", 256, 4<<20)
 
 var (
@@ -80,10 +80,15 @@ type encoder struct {
 	scratch     crcScratch
 }
 
-func (e *encoder) reset(seq uint64, offset int64, chain uint32, batch uint64) {
-	if cap(e.buf) > encoderReuseBytesMax.Get() {
-		e.buf = nil // do not retain the buffer of a huge batch
+// reserve sizes the buffer for the next batch. Growing it record by record would copy a large batch
+// several times. A huge buffer is kept only while the batches stay large, as in a catch-up.
+func (e *encoder) reserve(bytes int) {
+	if cap(e.buf) < bytes || cap(e.buf) > max(encoderReuseBytesMax.Get(), 16*bytes) {
+		e.buf = make([]byte, 0, bytes+bytes/4)
 	}
+}
+
+func (e *encoder) reset(seq uint64, offset int64, chain uint32, batch uint64) {
 	e.buf = e.buf[:0]
 	e.seq = seq
 	e.offset = offset

@@ -164,6 +164,7 @@ func (l *Log) Write(batches ...Batch) error {
 			return err
 		}
 	}
+	l.enc.reserve(int(size))
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.encode(batches)
 	return l.writeAndSync()
@@ -258,6 +259,7 @@ func (l *Log) Settle() error {
 	}
 	// The record starts the next batch, whose fsync makes it durable. If a crash loses it, only an
 	// unacknowledged batch is lost with it.
+	l.enc.reserve(0) // an idle member keeps no huge buffer
 	l.enc.reset(l.seq(), l.offset, l.chain, l.batch+1)
 	l.enc.begin(kindSettled, 0)
 	data, crc := l.enc.finishRecord()

@@ -42,10 +42,10 @@ type element struct {
 }
 
 // fits reports whether an element of n bytes fits without another overflow page.
-func (b *pageBuilder) fits(n int) bool {
-	capacity := (b.size() + pageBytes - 1) / pageBytes * pageBytes
-	return b.size()+elementBytes+n <= capacity
-}
+func (b *pageBuilder) fits(n int) bool { return elementBytes+n <= b.padding() }
+
+// padding returns the unused bytes of the last page.
+func (b *pageBuilder) padding() int { return (pageBytes - b.size()%pageBytes) % pageBytes }
 
 func (b *pageBuilder) size() int { return pageHeaderBytes + b.bytes }
 
@@ -123,9 +123,14 @@ type branch struct {
 // give one element to the next page.
 const minBranchElements = 4
 
+// maxPaddingDivisor bounds the padding of a leaf, as a share of its size. A leaf with more takes
+// further rows, in overflow pages. One row of just over 4 KiB would otherwise double the file.
+const maxPaddingDivisor = 16
+
 // put adds a row. Keys must be ascending.
 func (t *treeBuilder) put(key, value []byte) {
-	if len(t.leaf.elements) > 0 && !t.leaf.fits(len(key)+len(value)) {
+	dense := t.leaf.padding() <= t.leaf.size()/maxPaddingDivisor
+	if len(t.leaf.elements) > 0 && dense && !t.leaf.fits(len(key)+len(value)) {
 		t.flushLeaf()
 	}
 	t.leaf.add(key, value, 0, t.pages.countOnly)

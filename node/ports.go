@@ -61,6 +61,8 @@ type Ports struct {
 	CheckSnapshotMemory func(bytes int64) error
 	// Budget returns the current Limits.StoreBytes, without blocking. Nil: it is constant.
 	Budget func() int64
+	// CacheBudget returns the current Limits.CacheBytes, in the same way.
+	CacheBudget func() int64
 	// Scratch creates a temporary file, which is deleted on Close. Offline tools spill values to
 	// it. Nil: values stay in memory.
 	Scratch func() (port.File, error)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/integrity"
@@ -180,5 +182,28 @@ func TestValueRepair_DoesNotWaitForeverForABusyPeer(t *testing.T) {
 			}
 		})
 		c.run(s.member.env.Config().TickInterval)
+	}
+}
+
+// All members have lost the values on disk. One still has them cached, and that saves them.
+func TestValueRepair_UsesTheMembersOwnCache(t *testing.T) {
+	c := stretched(t)
+	s := c.testMember(2)
+	s.member.env.Config().Limits.CacheBytes = 1 << 30
+	c.run(time.Second)
+	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
+	result, err := s.member.machine.Published().Range(all)
+	if err != nil || result.Load() != nil {
+		t.Fatal("the values cannot be read:", err)
+	}
+	for _, other := range c.members {
+		other.spoil(1)
+	}
+	s.awaitAll()
+	c.run(5 * time.Second)
+	s.member.env.Config().Limits.CacheBytes = 0
+	s.reopened()
+	if got := s.unreadable(stretch); len(got) > 0 {
+		t.Errorf("after a restart, %d values can't be read", len(got))
 	}
 }

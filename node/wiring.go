@@ -73,6 +73,7 @@ func (m *Member) splitPorts() {
 			Compacted:           p.Compacted,
 			CheckSnapshotMemory: p.CheckSnapshotMemory,
 			Budget:              p.Budget,
+			CacheBudget:         p.CacheBudget,
 		},
 		integrity: integrity.Ports{
 			Network:      p.Network,

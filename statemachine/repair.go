@@ -28,7 +28,7 @@ func (v *View) ValueAt(key []byte, rev store.Revision) ([]byte, error) {
 	if ver == nil || ver.Deleted() {
 		return nil, nil
 	}
-	return v.store.Whole(ver)
+	return v.store.WholeOf(ver.Change())
 }
 
 // FileOnlyBytes returns the size in bytes of a version's key-value, or 0 if an intact one is in
@@ -47,6 +47,12 @@ func (m *Machine) RepairValue(key []byte, rev store.Revision, kv []byte) bool {
 		return true // no repair is needed any more
 	}
 	return m.store.RepairValue(v, kv)
+}
+
+// RepairFromCache is like RepairValue, with the cached copy. It returns false if there is none.
+func (m *Machine) RepairFromCache(key []byte, rev store.Revision) bool {
+	v := m.keys.VersionAt(key, rev)
+	return v != nil && m.RepairValue(key, rev, m.store.Cached(v))
 }
 
 // LastNamedFile returns the highest value file number that the restored snapshot references. That

@@ -35,7 +35,7 @@ func (m *Machine) UnwrittenUpTo(lastSeq uint64, maxBytes int64) []store.Unwritte
 	return m.store.UnwrittenUpTo(lastSeq, maxBytes)
 }
 
-// Written records the pieces that key-values were written to, and drops them from memory.
+// Written records the pieces that key-values were written to.
 func (m *Machine) Written(values []store.Unwritten, pieces []store.Extent) {
 	m.store.Written(values, pieces)
 }
@@ -81,14 +81,13 @@ func (m *Machine) ReportUnreadable(p store.Moving, err error) { m.store.ReportUn
 // HasLarge reports whether any key's newest value may be external.
 func (v *View) HasLarge() bool { return v.store.HasLarge() }
 
-// InFile reports whether a key's newest value is external, so that reading it may wait for the
-// disk.
+// InFile reports whether reading a key's newest value would wait for the disk.
 func (v *View) InFile(key []byte) bool {
 	if !v.HasLarge() {
 		return false
 	}
 	newest := v.keys.Get(key)
-	return newest != nil && newest.External()
+	return newest != nil && !v.store.InMemory(newest)
 }
 
 // InFileAt is like InFile at a revision; 0 or less means the newest.
@@ -100,11 +99,12 @@ func (v *View) InFileAt(key []byte, rev int64) bool {
 		return false
 	}
 	found := v.keys.GetAt(key, rev)
-	return found != nil && found.External()
+	return found != nil && !v.store.InMemory(found)
 }
 
 // Memory estimates the bytes of memory that the state takes, in O(1). It excludes values that are
-// waiting to be written to a file, which are bounded independently of the state's size.
+// waiting to be written to a file, which are bounded independently of the state's size, and the
+// cache, which yields.
 func (m *Machine) Memory() int64 {
 	return m.keys.Memory() +
 		m.leases.Bytes() + m.leaseKeys.Bytes() // the other tables are small
@@ -112,6 +112,12 @@ func (m *Machine) Memory() int64 {
 
 // SetBudget changes External.Budget. It affects existing values at the next compaction.
 func (m *Machine) SetBudget(bytes int64) { m.store.SetBudget(bytes) }
+
+// TrimCache sets the limit of the cache of values, and evicts. Call it at each tick.
+func (m *Machine) TrimCache(limit int64) { m.store.TrimCache(limit) }
+
+// CachedBytes returns the memory that the cache of values takes.
+func (v *View) CachedBytes() int64 { return v.store.CachedBytes() }
 
 // checkMemory calls External.Fits.
 func (m *Machine) checkMemory() error { return m.store.Fits(m.Memory) }

@@ -145,7 +145,7 @@ func (c *StoredCursor) Next() (s Stored, ok bool, err error) {
 		s.KeyValue = c.placeholder
 		return s, true, nil
 	}
-	s.KeyValue, err = c.view.store.Whole(v)
+	s.KeyValue, err = c.view.store.WholeOf(v.Change())
 	return s, err == nil, err
 }
 

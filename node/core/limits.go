@@ -145,6 +145,12 @@ type Limits struct {
 	// StoreBytes is the memory budget for keys, small values and their history (default:
 	// unlimited). While it is exceeded, values of at least SmallFrom bytes also move to files.
 	StoreBytes int64
+	// CacheBytes limits the memory for copies of values that are in files (default: none). They get
+	// only what the state leaves of StoreBytes.
+	CacheBytes int64
+	// PlainBytes is the total size of the value files from which on values are compressed or stored
+	// as deltas (default: always). See values.Options.
+	PlainBytes int64
 	// SmallFrom defaults to 256. A value in a file still takes about 110 bytes of memory.
 	SmallFrom int
 	// HistoryBytes is the memory budget for superseded versions and their values (default 12 MiB).
@@ -216,7 +222,7 @@ func (l *Limits) setDefaults() error {
 		l.FirstSequence, l.HistoryFrom, l.RepairBytes, l.ColdReadBytes, l.ValueBacklogBytes,
 		l.RunAheadBytes, l.SmallSnapshotBytes)
 	if lowest < 0 ||
-		min(l.StoreBytes, l.HistoryBytes, l.FullBackupAfterBytes) < 0 ||
+		min(l.StoreBytes, l.HistoryBytes, l.FullBackupAfterBytes, l.CacheBytes, l.PlainBytes) < 0 ||
 		min(l.UploadInterval, l.SurveyInterval, l.FullBackupInterval, l.FollowInterval) < 0 ||
 		min(l.FollowBytes, l.FollowBacklog) < 0 ||
 		min(l.CompactPause, l.CompactionInterval, l.CompactionCheck) < 0 ||

@@ -512,10 +512,17 @@ func (r *ValueRepair) firstPendingTicket() uint64 {
 	return first
 }
 
-// sendRequest requests a value from the next peer that may have it. The attempt fails if none is
-// left.
+var markRepairedFromCache = mark.Rare("a damaged value is repaired from the member's own cache")
+
+// sendRequest requests a value from the next peer that may have it, unless this member has it
+// cached. The attempt fails if no peer is left.
 func (r *ValueRepair) sendRequest(d *damagedValue) {
 	if !r.recheck(d) {
+		return
+	}
+	if r.machine.RepairFromCache(d.Key, d.Revision) {
+		markRepairedFromCache.Hit()
+		r.handleRepaired(d, r.env.ID())
 		return
 	}
 	candidates := slices.DeleteFunc(r.peers(), func(id port.MemberID) bool {

@@ -20,4 +20,12 @@ func (b *budget) Tick(port.Instant) {
 		b.values.external.Budget = b.ports.Budget()
 		b.values.machine.SetBudget(b.values.external.Budget)
 	}
+	cacheBytes := b.env.Config().Limits.CacheBytes
+	if b.ports.CacheBudget != nil {
+		cacheBytes = b.ports.CacheBudget()
+	}
+	if total := b.values.external.Budget; total > 0 {
+		cacheBytes = min(cacheBytes, total-b.values.machine.Memory()) // the state comes first
+	}
+	b.values.machine.TrimCache(max(cacheBytes, 0))
 }

@@ -40,6 +40,8 @@ type Ports struct {
 	CheckSnapshotMemory func(bytes int64) error
 	// Budget returns the current value of Limits.StoreBytes.
 	Budget func() int64
+	// CacheBudget returns the current value of Limits.CacheBytes.
+	CacheBudget func() int64
 }
 
 // Hooks are the calls that Storage makes to other layers.

@@ -216,6 +216,9 @@ func (v *valueFiles) writeDeltas() {
 	files := v.files
 	var deltas []delta
 	v.run("write value deltas to a file", func() error {
+		if files.StoresPlain() {
+			return nil
+		}
 		for _, r := range found {
 			kv, newer, err := r.Read()
 			if err != nil {
@@ -302,6 +305,7 @@ func (v *valueFiles) assertFilesExist(machine *statemachine.Machine) {
 func OpenValues(config core.Config, disk port.Disk) (*values.Files, error) {
 	options := values.Options{
 		FileBytes: int64(config.Limits.ValueFileBytes), ExtraOpenFiles: config.ExtraOpenFiles,
+		PlainBytes: config.Limits.PlainBytes,
 	}
 	return values.Open(disk, config.Identity(), options)
 }

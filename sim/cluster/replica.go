@@ -147,6 +147,11 @@ func (p *Process) ports() node.Ports {
 		Logger:        s.Logger(),
 		Observer:      observer{p},
 		WallClock:     &s.wallClock,
+		// Other users of the memory make the cache yield, in part and then entirely.
+		CacheBudget: func() int64 {
+			second := s.Host.Clock().Now().Sub(0) / time.Second
+			return c.Setup.Node.Limits.CacheBytes * [...]int64{4, 4, 4, 4, 4, 1, 0}[second%7] / 4
+		},
 	}
 	if s.Host.Lanes() != len(Lanes) {
 		panic(fmt.Sprintf("sim: node.Ports has the lanes %v, but %d were created", Lanes, s.Host.Lanes()))

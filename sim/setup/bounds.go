@@ -70,6 +70,21 @@ func (se *Setup) pickValueFiles() {
 	}
 }
 
+// pickValueCache gives half of the runs a cache of values, which may be too small for one value or
+// hold all. Independently, a third store their first values uncompressed.
+func (se *Setup) pickValueCache() {
+	rng := prng.New(se.Seed, "value cache")
+	l := &se.Node.Limits
+	if rng.Permille(500) {
+		l.CacheBytes = rng.Between(1, []int64{1_000, 10_000, 1_000_000}[rng.Intn(3)])
+		se.Scaled = append(se.Scaled, fmt.Sprintf("value cache of %d bytes", l.CacheBytes))
+	}
+	if rng.Permille(333) {
+		l.PlainBytes = rng.Between(1, 50_000)
+		se.Scaled = append(se.Scaled, fmt.Sprintf("plain values up to %d bytes", l.PlainBytes))
+	}
+}
+
 // pickHistoryMemory leaves little memory for the values of old revisions in a third of the runs.
 func (se *Setup) pickHistoryMemory() {
 	rng := prng.New(se.Seed, "aging")

@@ -159,6 +159,7 @@ func draw(seed uint64, kind string, faults []Rate, members int) Setup {
 	c.pickThresholds()
 	c.pickFirstSequence()
 	c.pickValueFiles()
+	c.pickValueCache()
 	c.pickHistoryMemory()
 	c.pickHTTP2()
 	c.Clients = 2 + s.Intn(5)

@@ -53,14 +53,14 @@ func (e Event) Sizes(prevKV bool) (kv, prev int) {
 
 // InFile reports whether Load may wait for the disk.
 func (e Event) InFile(prevKV bool) bool {
-	if e.v.External() {
+	if !e.store.InMemory(e.v) {
 		return true
 	}
 	if !prevKV {
 		return false
 	}
 	old := e.prev()
-	return old != nil && old.External()
+	return old != nil && !e.store.InMemory(old)
 }
 
 // Load reads the event's value and, if prevKV is set, the previous one, if they are not in memory.

@@ -14,7 +14,7 @@ func (r *RangeResult) LoadPacked() (err error) {
 	}
 	loaded := make([][]byte, len(r.versions))
 	r.loaded = &loaded
-	r.packed, err = r.store.LoadPackedWhile(r.versions, loaded, r.pacer.spendValue)
+	r.packed, err = r.store.LoadPacked(r.versions, loaded, r.pacer.spendValue)
 	return cmp.Or(r.pacer.Err(), err)
 }
 

@@ -38,8 +38,7 @@ func (v *View) checkCompactRevision() (firstErr error) {
 	for pos := v.log.Find(rev); pos < v.log.End() && v.log.At(pos).Main() == rev; pos++ {
 		ver := v.log.At(pos)
 		if !ver.Deleted() && v.LastBefore(ver.Key(), rev+1) != ver {
-			_, err := v.store.Whole(ver)
-			firstErr = cmp.Or(firstErr, err)
+			firstErr = cmp.Or(firstErr, v.store.Verify(ver))
 		}
 	}
 	return firstErr

@@ -16,13 +16,8 @@ func (v *Version) Change() Change {
 }
 
 // WholeOf returns the complete key-value of a change from this store. It may wait for the disk.
-func (s *Store) WholeOf(c Change) ([]byte, error) {
-	if c.handle == nil {
-		return c.KV, nil
-	}
-	fields := ReadKeyValue(c.KV)
-	return s.loadExternal(c.handle, fields.Key, Revision{fields.Mod, int64(c.Sub)})
-}
+// Unlike Whole, it leaves the cache unchanged.
+func (s *Store) WholeOf(c Change) ([]byte, error) { return s.load(c, peekCache) }
 
 // External reports whether the value is external, so that KV lacks it.
 func (c *Change) External() bool { return c.handle != nil }

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"hash/crc32"
 	"maps"
 )
 
@@ -26,14 +27,20 @@ func (s *Store) CheckConsistency() error {
 
 func (ext *externalValues) checkConsistency() error {
 	type counters struct {
-		bytes, fileBytes, unwrittenBytes int64
-		fileOnly, unwritten              int
+		bytes, fileBytes, unwrittenBytes, cachedBytes int64
+		fileOnly, unwritten                           int
 	}
 	var have counters
 	var scratch valueLocation
 	files := map[uint32]int64{}
 	for slot := range uint32(ext.pages.len() * slotsPerPage) {
 		loc := ext.slot(slot).loadInto(&scratch)
+		if c := ext.slot(slot).cached(peekCache); c != nil {
+			if loc == nil || int(loc.size) != len(c.kv) || crc32.Checksum(c.kv, castagnoli) != c.crc {
+				return fmt.Errorf("its store caches %q for slot %d, which has %+v", c.kv, slot, loc)
+			}
+			have.cachedBytes += cachedBytes(len(c.kv))
+		}
 		if loc == nil {
 			continue
 		}
@@ -49,8 +56,11 @@ func (ext *externalValues) checkConsistency() error {
 		have.fileBytes += int64(loc.extent.Bytes)
 		files[loc.extent.File] += int64(loc.extent.Bytes)
 	}
-	counted := counters{ext.bytes, ext.fileBytes, ext.unwrittenBytes,
+	counted := counters{ext.bytes, ext.fileBytes, ext.unwrittenBytes, ext.cache.bytes.Load(),
 		ext.fileOnly, ext.unwrittenCount}
+	if limit := ext.cache.limit.Load(); have.cachedBytes > limit {
+		return fmt.Errorf("its store caches %d bytes, and may cache %d", have.cachedBytes, limit)
+	}
 	sameBytes := func(use FileUse, bytes int64) bool { return use.Bytes == bytes }
 	if counted != have || !maps.EqualFunc(ext.files, files, sameBytes) {
 		return fmt.Errorf("its store counts the values %+v in %v, and has %+v in %v",

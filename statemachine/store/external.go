@@ -67,6 +67,7 @@ type valueLocation struct {
 	kv     []byte // nil if only in a file
 	extent Extent // zero if only in memory
 	size   uint32 // of the key-value, in bytes
+	crc    uint32 // of kv, as in its handle
 	// chain and main identify the version; see Store.versionOf.
 	chain uint32
 	main  int64
@@ -83,6 +84,7 @@ type externalValues struct {
 	External
 	pages    atomicArray[slotPage]
 	hasLarge atomic.Bool // some key's newest version has been external
+	cache    valueCache
 
 	// Only the writer uses the remaining fields.
 	filesAllowed bool // by the cluster's format version
@@ -211,53 +213,89 @@ var (
 	markMovedDuringRead = mark.Staged("a value moves while it is being read from a value file")
 )
 
-// Whole returns a version's complete key-value. It may wait for the disk.
-func (s *Store) Whole(v *Version) ([]byte, error) {
-	if handle := v.handle(); handle != nil {
-		return s.loadExternal(handle, v.Key(), v.Revision())
-	}
-	return v.KV(), nil
+// Whole returns a version's complete key-value, which must not be changed. It may wait for the
+// disk. It counts as a use of the value: a pass over the whole store calls WholeOf instead.
+func (s *Store) Whole(v *Version) ([]byte, error) { return s.load(v.Change(), fillCache) }
+
+// Verify reads a version's key-value from its file, even if it is cached. Its error is a
+// ValueError.
+func (s *Store) Verify(v *Version) error {
+	_, err := s.load(v.Change(), bypassCache)
+	return err
 }
 
-// loadExternal returns a handle's key-value. It verifies the checksum of one read from a file.
-func (s *Store) loadExternal(handle *valueHandle, key []byte, rev Revision) ([]byte, error) {
-	if kv := s.external.slot(handle.slot).resident(); kv != nil {
+// load returns a change's key-value. It verifies the checksum of one read from a file.
+func (s *Store) load(c Change, mode cacheMode) ([]byte, error) {
+	ext := &s.external
+	if c.handle == nil {
+		return c.KV, nil
+	}
+	if kv := ext.inMemory(c.handle, mode); kv != nil {
 		return kv, nil
 	}
 	markReadFromFile.Hit()
-	kv, err := s.external.read(handle.slot)
-	if err == nil && crc32.Checksum(kv, castagnoli) != handle.crc {
-		err = errValueMismatch
+	kv, err := ext.readWith(ext.Files.ReadExtent, c.handle.slot, mode)
+	if err = s.verify(c, kv, err); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return nil, s.reportUnreadable(key, rev, err)
+	if mode == fillCache {
+		ext.addToCache(c.handle.slot, kv, c.handle.crc, true)
 	}
 	return kv, nil
 }
 
-// read returns the key-value in a slot.
-func (ext *externalValues) read(slot uint32) ([]byte, error) {
-	if kv := ext.slot(slot).resident(); kv != nil {
+// verify returns a ValueError if the read failed with err, or kv does not match c's checksum.
+func (s *Store) verify(c Change, kv []byte, err error) error {
+	if err == nil && crc32.Checksum(kv, castagnoli) != c.handle.crc {
+		err = errValueMismatch
+	}
+	if err != nil {
+		fields := ReadKeyValue(c.KV)
+		return s.reportUnreadable(fields.Key, Revision{fields.Mod, int64(c.Sub)}, err)
+	}
+	return nil
+}
+
+var markBaseCached = mark.Rare("the base of a delta is found in the cache")
+
+// readBase returns the key-value that the delta at loc is based on. The delta has its checksum.
+func (ext *externalValues) readBase(loc *valueLocation, mode cacheMode) ([]byte, error) {
+	if loc.baseSlot == 0 {
+		return nil, errValueMismatch
+	}
+	ref := ext.slot(loc.baseSlot)
+	if kv := ref.resident(); kv != nil {
 		return kv, nil
 	}
-	return ext.readWith(ext.Files.ReadExtent, slot)
+	if c := ref.cached(mode); c != nil {
+		markBaseCached.Hit()
+		return c.kv, nil
+	}
+	kv, err := ext.readWith(ext.Files.ReadExtent, loc.baseSlot, mode)
+	if err == nil && mode == fillCache && ext.cache.hasSpace(len(kv)) {
+		ext.addToCache(loc.baseSlot, kv, crc32.Checksum(kv, castagnoli), true)
+	}
+	return kv, err
 }
+
+// noBase is the base of a piece that is no delta.
+func noBase() ([]byte, error) { return nil, errValueMismatch }
 
 // extentReader is ValueFiles.ReadExtent, or ValueFiles.ReadPacked.
 type extentReader func(p Extent, size int, base func() ([]byte, error)) ([]byte, error)
 
-// readWith is like read, but uses readPiece. It retries if the value moves during a failed read.
-func (ext *externalValues) readWith(readPiece extentReader, slot uint32) ([]byte, error) {
+// readWith reads a slot's piece. It retries if the value moves during a failed read.
+func (ext *externalValues) readWith(
+	readPiece extentReader, slot uint32, mode cacheMode,
+) ([]byte, error) {
 	for {
 		loc := ext.slot(slot).Load()
 		if loc.kv != nil {
 			return loc.kv, nil
 		}
-		base := func() ([]byte, error) {
-			if loc.baseSlot == 0 {
-				return nil, errValueMismatch
-			}
-			return ext.read(loc.baseSlot)
+		base := noBase // most pieces are no deltas, and need no closure
+		if loc.baseSlot != 0 {
+			base = func() ([]byte, error) { return ext.readBase(loc, mode) }
 		}
 		kv, err := readPiece(loc.extent, int(loc.size), base)
 		if err == nil || ext.isAt(slot, loc) {
@@ -296,7 +334,9 @@ func (s *Store) storeExternal(chain uint32, layout versionLayout, fields *KeyVal
 		whole = fields.Append(whole)
 	}
 	handle := handleOf(whole)
-	return s.storeHandle(layout, fields, handle, valueLocation{kv: whole, size: handle.size, chain: chain, main: fields.Mod})
+	return s.storeHandle(layout, fields, handle, valueLocation{
+		kv: whole, size: handle.size, crc: handle.crc, chain: chain, main: fields.Mod,
+	})
 }
 
 var markOverBudget = mark.New("a small value becomes external, as the blocks exceed their budget")
@@ -356,19 +396,18 @@ func (v *Version) Size() int {
 	return v.kvSize()
 }
 
-// InMemory reports whether a version can be read without disk I/O.
-func (s *Store) InMemory(v *Version) bool {
-	handle := v.handle()
-	return handle == nil || s.external.slot(handle.slot).resident() != nil
-}
+// InMemory reports whether a version can be read without disk I/O. Only the writer can rely on
+// that: it may evict the value while another goroutine reads.
+func (s *Store) InMemory(v *Version) bool { return s.Cached(v) != nil }
 
-// LoadedBytes returns the memory that Whole, or LoadPacked if packed is set, allocates for v.
+// LoadedBytes returns the memory that Whole, or LoadPacked if packed is set, allocates for v. It
+// ignores the cache, which may drop the value while a slow client still needs it.
 func (s *Store) LoadedBytes(v *Version, packed bool) int {
 	handle := v.handle()
 	if handle == nil {
 		return 0
 	}
-	switch loc := s.external.slot(handle.slot).Load(); {
+	switch loc := s.external.slot(handle.slot).loadInto(new(valueLocation)); {
 	case loc.kv != nil:
 		return 0
 	case packed && loc.baseSlot == 0:
@@ -377,7 +416,7 @@ func (s *Store) LoadedBytes(v *Version, packed bool) int {
 	return v.Size()
 }
 
-// AllInMemory reports whether every version is InMemory.
+// AllInMemory reports whether every version is InMemory, even without the cache.
 func (s *Store) AllInMemory() bool { return s.external.fileOnly == 0 }
 
 // HasLarge reports whether any key's newest version has ever been external. Any goroutine may call

@@ -44,7 +44,7 @@ func (s *Store) copyValue(c Change, rev int64, write ValueCopier) (valueLocation
 	var base []byte
 	loc := s.external.slot(c.handle.slot).loadInto(new(valueLocation))
 	if loc.baseSlot != 0 && loc.baseMain <= rev {
-		if base, err = s.external.read(loc.baseSlot); err != nil {
+		if base, err = s.external.readBase(loc, peekCache); err != nil {
 			return valueLocation{}, err
 		}
 	}

@@ -23,7 +23,7 @@ func (s *Store) CheckValues(retiredBefore Retired, from uint32, budget int64) (n
 		}
 		budget -= int64(loc.extent.Bytes)
 		if v := s.versionOf(loc, slot); v != nil {
-			_, readErr := s.Whole(v)
+			readErr := s.Verify(v)
 			if err == nil {
 				err = readErr
 			}
@@ -47,7 +47,7 @@ func (s *Store) versionOf(loc *valueLocation, slot uint32) *Version {
 	return nil
 }
 
-// IntactInMemory reports whether a version is InMemory, and not known to be damaged there.
+// IntactInMemory reports whether a version depends on no file, and is not known to be damaged.
 func (s *Store) IntactInMemory(v *Version) bool {
 	handle := v.handle()
 	if handle == nil {
@@ -67,9 +67,11 @@ func (s *Store) RepairValue(v *Version, kv []byte) bool {
 	oldLoc := s.external.slot(handle.slot).Load()
 	newLoc := *oldLoc
 	newLoc.kv = kv
+	newLoc.crc = handle.crc
 	newLoc.extent = Extent{}
 	newLoc.baseSlot = 0
 	newLoc.baseMain = 0
 	s.external.replace(handle.slot, oldLoc, &newLoc)
+	s.external.evict(handle.slot) // it may be the damaged base of a delta
 	return true
 }

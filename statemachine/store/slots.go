@@ -24,6 +24,7 @@ type slotPage struct {
 	// records is nil if the page has short records, or no slot has needed a record since it was
 	// empty.
 	records atomic.Pointer[recordPage]
+	cache   atomic.Pointer[cachePage] // nil until a value is cached
 	// used counts the allocated slots of a regular page. Only the writer uses it.
 	used int
 }
@@ -223,6 +224,7 @@ var markShortRecordFreed = mark.Rare("a value's slot with a short record is free
 
 // free frees a slot.
 func (ext *externalValues) free(slot uint32) {
+	ext.evict(slot)
 	ref := ext.slot(slot)
 	page := ref.page.shortRecords
 	if page == nil {

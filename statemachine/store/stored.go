@@ -67,10 +67,7 @@ func (s *Store) AppendStored(
 // if this one has just been repaired.
 func (s *Store) holds(loc *valueLocation, handle *valueHandle) bool {
 	kv, err := s.external.Files.ReadExtent(loc.extent, int(loc.size), func() ([]byte, error) {
-		if loc.baseSlot == 0 {
-			return nil, errValueMismatch
-		}
-		return s.external.read(loc.baseSlot)
+		return s.external.readBase(loc, bypassCache)
 	})
 	return err == nil && crc32.Checksum(kv, castagnoli) == handle.crc
 }

@@ -68,7 +68,8 @@ func (s *Store) collectUnwritten(keepBytes, maxBytes int64, lastSeq uint64) (fou
 
 var markWrittenObsolete = mark.Rare("a value is obsolete by the time it is written to a value file")
 
-// Written records the pieces that key-values were written to, and drops them from memory.
+// Written records the pieces that key-values were written to. They stay in memory only as cached
+// values.
 func (s *Store) Written(values []Unwritten, pieces []Extent) {
 	ext := &s.external
 	for i, u := range values {
@@ -76,6 +77,7 @@ func (s *Store) Written(values []Unwritten, pieces []Extent) {
 			markWrittenObsolete.Hit()
 			continue
 		}
+		ext.cacheWritten(u.slot, u.location)
 		newLoc := *u.location
 		newLoc.kv = nil
 		newLoc.extent = pieces[i]
@@ -133,7 +135,7 @@ func (loc *valueLocation) read(files ValueFiles) ([]byte, error) {
 	if loc.kv != nil {
 		return loc.kv, nil
 	}
-	return files.ReadExtent(loc.extent, int(loc.size), func() ([]byte, error) { return nil, errValueMismatch })
+	return files.ReadExtent(loc.extent, int(loc.size), noBase)
 }
 
 // MarkDelta records that a key-value is now stored as a delta.

@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"cmp"
 	"math"
 	"sync"
 )
@@ -9,6 +10,36 @@ import (
 // (core.Limits.StoreBytes).
 func (m *Memory) Budget() int64 {
 	return memoryBudget(m.configuredBudget, m.Limit().Bytes, installedOnce())
+}
+
+const (
+	// cacheDivisor sets the share of the budget that cached values may take. Unless the budget is
+	// configured, they take at most defaultCacheBytes.
+	cacheDivisor      = 4
+	defaultCacheBytes = 1 << 30
+	// burstBytes is what the cache leaves free under a small limit, in addition to half of it.
+	burstBytes = 64 << 20
+)
+
+// maxCacheBytes returns the CacheBudget of a member that has ample free memory.
+func (m *Memory) maxCacheBytes() int64 {
+	if m.configuredBudget > 0 {
+		return min(m.configuredBudget, m.Limit().Bytes/2) / cacheDivisor
+	}
+	budget := memoryBudget(0, m.Limit().Bytes, installedOnce())
+	return min(cmp.Or(budget/cacheDivisor, defaultCacheBytes), defaultCacheBytes)
+}
+
+// CacheBudget returns the current memory budget for cached values (core.Limits.CacheBytes). Under a
+// limit or GOMEMLIMIT, the cache yields to all other users: it is gone before the process fills
+// half of that. The usage includes the cache itself, and lags by a garbage collection. Granting
+// only half of what is free keeps that feedback from oscillating.
+func (m *Memory) CacheBudget() int64 {
+	limit := min(m.Limit().Bytes, processCollector().hint)
+	if limit == unbounded {
+		return m.maxCacheBytes()
+	}
+	return max(0, min(m.maxCacheBytes(), (limit/2-burstBytes-m.used())/2))
 }
 
 // ToolBudget returns the Budget of a member with default flags on this machine. GOMEMLIMIT lowers

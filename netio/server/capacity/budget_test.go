@@ -3,6 +3,8 @@ package capacity
 import (
 	"math"
 	"testing"
+
+	"github.com/detcd/detcd/node/space"
 )
 
 func TestMemoryBudget(t *testing.T) {
@@ -25,5 +27,25 @@ func TestMemoryBudget(t *testing.T) {
 	}
 	if got := installedMemory(); got < 0 || got > 0 && got < 64<<20 {
 		t.Errorf("the machine says that it has %d bytes of memory", got)
+	}
+}
+
+func TestCacheBudget_YieldsUnderALimit(t *testing.T) {
+	const mb = 1 << 20
+	for _, c := range []struct{ configured, limit, used, want int64 }{
+		{0, 64 << 30, 100 * mb, 1024 * mb},
+		{0, 2048 * mb, 100 * mb, 256 * mb},
+		{0, 2048 * mb, 760 * mb, 100 * mb},
+		{0, 2048 * mb, 1024 * mb, 0},
+		{0, 128 * mb, 20 * mb, 0},
+		{16 << 30, unbounded, 100 * mb, 4096 * mb},
+		{16 << 30, 2048 * mb, 100 * mb, 256 * mb},
+		{40 * mb, unbounded, 100 * mb, 10 * mb},
+	} {
+		m := &Memory{configuredBudget: c.configured, used: func() int64 { return c.used }}
+		m.limits.Store(&memoryLimits{Limit: space.Limit{Bytes: c.limit}})
+		if got := m.CacheBudget(); got != c.want {
+			t.Errorf("%+v: the cache gets %d MiB", c, got/mb)
+		}
 	}
 }

@@ -52,6 +52,8 @@ func NewMemory(limit, budget int64, log *zap.Logger) *Memory {
 // much of the snapshot has been read at startup.
 func (m *Memory) Configure(limits *core.Limits, ports *node.Ports, loadedPercent func() int64) {
 	limits.StoreBytes, limits.HistoryBytes = m.Budget(), historyBudget(m.configuredBudget)
+	// A list keeps compressed values compressed. The plain ones must fit into memory too.
+	limits.PlainBytes = min(m.maxCacheBytes(), defaultCacheBytes)
 	if limit := m.Limit().Bytes; limit < 1<<30 { // the defaults would take 150 MiB on a leader
 		bufferBytes := int(max(limit/32, 4<<20))
 		limits.AppendsInFlightBytes = bufferBytes
@@ -62,6 +64,7 @@ func (m *Memory) Configure(limits *core.Limits, ports *node.Ports, loadedPercent
 	ports.LogFits = guard.logFits
 	ports.StateFits = guard.stateFits
 	ports.Budget = m.Budget
+	ports.CacheBudget = m.CacheBudget
 	ports.FreeMemory = m.free
 	ports.CheckSnapshotMemory = func(stateBytes int64) error { return checkBothStatesFit(m.limits.Load().hard, stateBytes) }
 }

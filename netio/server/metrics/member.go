@@ -212,6 +212,8 @@ func (m *Member) collectState(s sampleSink) {
 		"Total size of the underlying database logically in use in bytes.")
 	s.gauge("detcd_mvcc_pinned_bytes", v.PinnedBytes(),
 		"Size of the compacted revisions that a backup or snapshot transfer still reads.")
+	s.gauge("detcd_value_cache_bytes", v.CachedBytes(),
+		"Memory for copies of values that are on disk.")
 	s.gauge("etcd_debugging_mvcc_keys_total", int64(v.Keys()), "Total number of keys.")
 	s.gauge("etcd_debugging_mvcc_current_revision", v.Revision(), "The current revision of store.")
 	s.gauge("etcd_debugging_mvcc_compact_revision", v.CompactRevision(), "The revision of the last compaction in store.")

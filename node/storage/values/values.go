@@ -84,6 +84,10 @@ type Options struct {
 	FileBytes int64
 	// ExtraOpenFiles is how many files stay open in addition to the first 64.
 	ExtraOpenFiles int
+	// PlainBytes is the total size of the files up to which values are stored as they are, if the
+	// disk has ample space. Compression costs more CPU time than the rest of a put, and saves
+	// little in a small store.
+	PlainBytes int64
 }
 
 // Files manages the value files on one disk.

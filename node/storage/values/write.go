@@ -62,6 +62,7 @@ func (f *Files) Write(values []Value, plain bool) (
 	pieces []store.Extent, isDelta []bool, err error,
 ) {
 	pieces, isDelta = make([]store.Extent, len(values)), make([]bool, len(values))
+	plain = plain || f.StoresPlain()
 	var packed []packedValue
 	if f.bulk != nil && !plain && len(values) > 1 {
 		packed = f.bulk.pack(values)
@@ -97,6 +98,29 @@ func (f *Files) Write(values []Value, plain bool) (
 		return nil, nil, err
 	}
 	return pieces, isDelta, nil
+}
+
+// ampleSpaceFactor is how many times the size of the files must be free for plain values.
+const ampleSpaceFactor = 8
+
+var markStoredPlain = mark.New("values are not compressed, as their files are small")
+
+// StoresPlain reports whether Write now stores values as they are; see Options.PlainBytes.
+func (f *Files) StoresPlain() bool {
+	var total int64
+	for _, vf := range *f.table.Load() {
+		total += vf.bytes.Load()
+		if total >= f.options.PlainBytes {
+			break
+		}
+	}
+	if total >= f.options.PlainBytes {
+		return false
+	}
+	free, err := f.disk.FreeSpace()
+	plain := err != nil || free >= ampleSpaceFactor*total
+	markStoredPlain.HitIf(plain)
+	return plain
 }
 
 // Copy copies pieces verbatim, each to a file other than its own, so that their files can be

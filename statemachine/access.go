@@ -25,23 +25,24 @@ var MemberCaller = logentry.Caller{AuthRevision: CertAuthRevision}
 // checks pass while authentication is disabled. It is a value type, so checks do not allocate.
 type Access struct {
 	tables       *tables
+	merged       *grantCache
 	user         string
-	roles        []string // nil if unrestricted or err is set
+	roles        []string // sorted; nil if unrestricted or err is set
 	unrestricted bool     // authentication is disabled, or the caller is MemberCaller
 	err          error    // the authentication failure
 }
 
 // Access returns a caller's permissions in this view, which must stay pinned.
 func (v *View) Access(caller logentry.Caller) Access {
-	return newAccess(&v.head, &v.tables, caller)
+	return newAccess(&v.head, &v.tables, v.merged, caller)
 }
 
 var markStaleCredentials = mark.Rare(
 	"a caller's credentials predate a password change, or its user is deleted")
 
-func newAccess(h *head, t *tables, caller logentry.Caller) Access {
-	a := Access{tables: t, user: caller.User, unrestricted: !h.auth.enabled ||
-		caller == MemberCaller}
+func newAccess(h *head, t *tables, merged *grantCache, caller logentry.Caller) Access {
+	a := Access{tables: t, merged: merged, user: caller.User}
+	a.unrestricted = !h.auth.enabled || caller == MemberCaller
 	if a.unrestricted {
 		return a
 	}
@@ -65,7 +66,12 @@ func newAccess(h *head, t *tables, caller logentry.Caller) Access {
 }
 
 // isAdmin reports whether the caller has all permissions.
-func (a Access) isAdmin() bool { return a.unrestricted || slices.Contains(a.roles, RootName) }
+func (a Access) isAdmin() bool { return a.unrestricted || a.hasRole(RootName) }
+
+func (a Access) hasRole(name string) bool {
+	_, found := slices.BinarySearch(a.roles, name)
+	return found
+}
 
 // Known checks that the caller is authenticated.
 func (a Access) Known() error { return a.err }
@@ -84,16 +90,32 @@ func (a Access) Admin() error { return a.denyUnless(a.isAdmin()) }
 // rangeSelector selects a role's read or write ranges.
 type rangeSelector func(*grants) auth.Ranges
 
-// coveredEnd returns the farthest end of any range of the caller's roles that contains key. Its
-// cost is linear in the roles, and logarithmic in each role's ranges. Merging the ranges per user
-// would be faster here, but would have to be redone for every user when a role changes.
-func coveredEnd[K string | []byte](a Access, ranges rangeSelector, key K) (end string, covered bool) {
-	for _, name := range a.roles {
-		r, exists := a.tables.roles.Get(role{name: name})
-		if !exists { // the root role need not exist
-			continue
+// eachGrants calls f with the caller's grants until it returns false: once if they are merged, and
+// otherwise for each role.
+func (a Access) eachGrants(f func(*grants) bool) {
+	if g := a.merged.find(a.tables, a.user, len(a.roles)); g != nil {
+		f(g)
+	} else {
+		a.tables.eachGrants(a.roles, f)
+	}
+}
+
+// eachGrants calls f with the grants of each of the roles until it returns false.
+func (t *tables) eachGrants(roles []string, f func(*grants) bool) {
+	for _, name := range roles {
+		r, exists := t.roles.Get(role{name: name}) // the root role need not exist
+		if exists && !f(r.grants) {
+			return
 		}
-		switch rangeEnd, ok := auth.EndOf(ranges(r.grants), key); {
+	}
+}
+
+// coveredEnd returns the farthest end of any range of the caller's grants that contains key.
+func coveredEnd[K string | []byte](
+	a Access, ranges rangeSelector, key K,
+) (end string, covered bool) {
+	for g := range a.eachGrants {
+		switch rangeEnd, ok := auth.EndOf(ranges(g), key); {
 		case ok && rangeEnd == "":
 			return "", true
 		case ok && rangeEnd > end:
@@ -153,21 +175,38 @@ func (a Access) SeeLeases() error {
 	return a.denyUnless(covered)
 }
 
+// maxSkippedKeys is the number of a lease's keys in one range after which a search for the range's
+// end is cheaper than visiting more of them.
+var maxSkippedKeys = mark.NewThreshold("statemachine.maxSkippedKeys", 1, 8)
+
 // coversLeaseKeys reports whether the ranges cover all keys of a lease. Every member runs it
-// serially for each put with a lease, so it visits at most one key per range.
+// serially for each put with a lease, so it visits at most a few keys per range.
 func (a Access) coversLeaseKeys(ranges rangeSelector, lease int64) bool {
-	covered := true
-	for next, more := (leaseKey{lease: lease}), true; more && covered; {
-		more = false
-		a.tables.leaseKeys.Ascend(next, func(k leaseKey) bool {
-			if k.lease == lease {
-				next.key, covered = coveredEnd(a, ranges, k.key)
-				more = next.key != ""
-			}
-			return false
-		})
+	var scan struct {
+		end          string // all keys below it are covered
+		skipped      int
+		seek, denied bool
 	}
-	return covered
+	visit := func(k leaseKey) bool {
+		switch {
+		case k.lease != lease:
+			return false
+		case k.key < scan.end:
+			scan.skipped++
+			scan.seek = scan.skipped >= maxSkippedKeys.Get()
+			return !scan.seek
+		}
+		end, covered := coveredEnd(a, ranges, k.key)
+		scan.end = end
+		scan.skipped = 0
+		scan.denied = !covered
+		return end != ""
+	}
+	for scan.seek = true; scan.seek; {
+		scan.seek = false
+		a.tables.leaseKeys.Ascend(leaseKey{lease, scan.end}, visit)
+	}
+	return !scan.denied
 }
 
 // SeeUser checks that the caller is this user, or has the root role.
@@ -177,7 +216,7 @@ func (a Access) SeeUser(name string) error {
 
 // SeeRole checks that the caller has this role, or the root role.
 func (a Access) SeeRole(name string) error {
-	return a.denyUnless(a.isAdmin() || slices.Contains(a.roles, name))
+	return a.denyUnless(a.isAdmin() || a.hasRole(name))
 }
 
 // Put checks a put: its key, the other keys of its lease, and the previous value if requested.
@@ -271,11 +310,7 @@ func (a Access) permittedRanges(requested auth.Range) auth.Ranges {
 		return auth.Join([]auth.Range{requested})
 	}
 	var parts []auth.Range
-	for _, name := range a.roles {
-		r, exists := a.tables.roles.Get(role{name: name})
-		if !exists { // the root role need not exist
-			continue
-		}
+	for r := range a.eachGrants {
 		for _, g := range r.read {
 			g.Start = max(g.Start, requested.Start)
 			if g.End == "" || requested.End != "" && requested.End < g.End {

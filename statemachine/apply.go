@@ -106,7 +106,7 @@ var markDeniedAtApply = mark.Rare("a request is denied permission at apply time"
 
 // access returns a caller's permissions in the current state.
 func (m *Machine) access(caller logentry.Caller) Access {
-	return newAccess(&m.head, &m.tables, caller)
+	return newAccess(&m.head, &m.tables, m.merged, caller)
 }
 
 // apply applies one request. Without wantResponse it may return nil.

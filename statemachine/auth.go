@@ -37,7 +37,7 @@ type role struct {
 	name        string
 	permissions []permission // by key, then range end
 	// grants is derived from permissions. It is stored per role, not per user: a role may have
-	// thousands of users, and changing it blocks all writes meanwhile.
+	// thousands of users, and changing it blocks all writes meanwhile. See also grantCache.
 	*grants
 }
 

@@ -70,12 +70,17 @@ func FuzzAccess_Cover(f *testing.F) {
 			want = slices.ContainsFunc(granted, func(r auth.Range) bool { return holds(r, asked.Start) })
 		}
 		tables := newTables(new(table.Totals))
-		who := Access{tables: &tables, roles: []string{"0", "1", "2", "gone"}}
+		names := []string{"0", "1", "2", "gone"}
 		for i, list := range permissions {
-			tables.roles.Put(newRole(who.roles[i], list))
+			tables.roles.Put(newRole(names[i], list))
 		}
-		if got := who.Read([]byte(key), []byte(end)) == nil; got != want {
-			t.Errorf("%+v cover %q: %v; want %v", permissions, asked, got, want)
+		// With the further names, the grants are merged.
+		for _, roles := range [][]string{names, append(names, "lost", "missing")} {
+			tables.users.Put(user{name: "u", roles: roles})
+			who := Access{tables: &tables, merged: new(grantCache), user: "u", roles: roles}
+			if got := who.Read([]byte(key), []byte(end)) == nil; got != want {
+				t.Errorf("%+v cover %q: %v; want %v", permissions, asked, got, want)
+			}
 		}
 	})
 }

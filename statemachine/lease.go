@@ -23,6 +23,17 @@ type leaseKey struct {
 	key   string
 }
 
+// eachLeaseKey calls f with each key of a lease, in order.
+func (t *tables) eachLeaseKey(id int64, f func(key string)) {
+	t.leaseKeys.Ascend(leaseKey{lease: id}, func(k leaseKey) bool {
+		if k.lease != id {
+			return false
+		}
+		f(k.key)
+		return true
+	})
+}
+
 // checkLease returns ErrGRPCLeaseNotFound unless id is 0 or a granted lease.
 func (m *Machine) checkLease(id int64) error {
 	if id == 0 {
@@ -83,13 +94,7 @@ func (m *Machine) leaseRevoke(r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse
 		return nil, rpctypes.ErrGRPCLeaseNotFound
 	}
 	var keys []string
-	m.leaseKeys.Ascend(leaseKey{lease: l.ID}, func(k leaseKey) bool {
-		if k.lease != l.ID {
-			return false
-		}
-		keys = append(keys, k.key)
-		return true
-	})
+	m.eachLeaseKey(l.ID, func(key string) { keys = append(keys, key) })
 	markLeaseKeys.HitIf(len(keys) > 1)
 	for _, key := range keys {
 		m.delete([]byte(key))

@@ -36,7 +36,9 @@ type Machine struct {
 	pinnedAtSweep int
 	changed       bool // since the last Publish
 
-	usage *inspect.UsageCache // shared by the readers of all views
+	// The readers of all views share these caches.
+	usage  *inspect.UsageCache
+	merged *grantCache
 
 	outcomesBuf []bool // reused for txnRun.outcomes
 	unread      Unread // of the running request's response
@@ -68,6 +70,7 @@ func newMachine() *Machine {
 		store:   s,
 		changed: true,
 		usage:   new(inspect.UsageCache),
+		merged:  new(grantCache),
 	}
 	m.tables = newTables(&m.totals)
 	return m

@@ -26,6 +26,7 @@ type View struct {
 	tables
 	totals table.Totals        // of the tables
 	usage  *inspect.UsageCache // the machine's
+	merged *grantCache         // the machine's
 }
 
 // Publish returns a view of everything applied so far, in O(1). The machine keeps it pinned until
@@ -37,7 +38,7 @@ func (m *Machine) Publish() *View {
 	}
 	v := &View{
 		head: m.head, keys: m.keys.Publish(), store: m.store, tables: m.tables, totals: m.totals,
-		usage: m.usage,
+		usage: m.usage, merged: m.merged,
 	}
 	for _, t := range v.tables.all() {
 		t.Freeze()
@@ -185,13 +186,19 @@ func (v *View) LeasesFrom(from int64, f func(logentry.Lease) bool) {
 	v.leases.Ascend(logentry.Lease{ID: from}, f)
 }
 
-// LeaseKeys returns the sorted keys attached to a lease.
+// LeaseKeys returns the sorted keys attached to a lease. They share one allocation.
 func (v *View) LeaseKeys(id int64) (keys [][]byte) {
-	v.leaseKeys.Ascend(leaseKey{lease: id}, func(k leaseKey) bool {
-		if k.lease == id {
-			keys = append(keys, []byte(k.key))
-		}
-		return k.lease == id
+	n, size := 0, 0
+	v.eachLeaseKey(id, func(key string) {
+		n++
+		size += len(key)
+	})
+	keys = slices.Grow(keys, n)
+	buf := make([]byte, size)
+	v.eachLeaseKey(id, func(key string) {
+		n := copy(buf, key)
+		keys = append(keys, buf[:n:n])
+		buf = buf[n:]
 	})
 	return keys
 }

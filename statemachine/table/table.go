@@ -64,10 +64,11 @@ type Any interface {
 
 // Table is a set of rows, ordered by key. A lookup takes a row in which only the key is set.
 type Table[T any] struct {
-	schema *Schema[T]
-	rows   rows[T]
-	hash   uint64
-	writer *writer[T] // nil if the table is frozen
+	schema  *Schema[T]
+	rows    rows[T]
+	hash    uint64
+	changes uint64
+	writer  *writer[T] // nil if the table is frozen
 }
 
 // writer is the state that only a writable table has.
@@ -120,6 +121,10 @@ func (t *Table[T]) RowHash(row T) uint64 {
 
 // Hash returns this table's share of Totals.Hash.
 func (t *Table[T]) Hash() uint64 { return t.hash }
+
+// Changes returns a number that rises with every change. Copies of one table with the same number
+// have the same rows. It is not replicated.
+func (t *Table[T]) Changes() uint64 { return t.changes }
 
 // Bytes returns this table's share of Totals.Bytes. The table must be writable.
 func (t *Table[T]) Bytes() int64 { return t.writer.bytes }
@@ -211,6 +216,7 @@ func (t *Table[T]) account(row T, added bool) {
 		weight = -weight
 	}
 	t.hash += hash
+	t.changes++
 	w.totals.hash += hash
 	w.totals.bytes += size
 	w.bytes += size

@@ -10,26 +10,28 @@ import (
 )
 
 // tokenCache holds verified tokens, to avoid verifying them again. A cached token's TTL counts from
-// its last use. The cache is lock-free: a bucket's list is copied on write.
-type tokenCache struct {
-	buckets [1024]atomic.Pointer[cacheEntry]
+// its last use. The cache is lock-free: a bucket's list is copied on write. T is what a provider
+// must still check at each use.
+type tokenCache[T any] struct {
+	buckets [1024]atomic.Pointer[cacheEntry[T]]
 }
 
 // cacheEntry is one token. Only lastUsed changes.
-type cacheEntry struct {
-	token, signingKey string
-	caller            logentry.Caller
-	lastUsed          atomic.Int64 // Unix seconds
-	next              *cacheEntry
+type cacheEntry[T any] struct {
+	token    string
+	terms    T
+	caller   logentry.Caller
+	lastUsed atomic.Int64 // Unix seconds
+	next     *cacheEntry[T]
 }
 
-func (c *tokenCache) bucket(token string) *atomic.Pointer[cacheEntry] {
+func (c *tokenCache[T]) bucket(token string) *atomic.Pointer[cacheEntry[T]] {
 	h := fnv.New32a()
 	h.Write([]byte(token[max(0, len(token)-16):])) // the signature, which varies the most
 	return &c.buckets[h.Sum32()%uint32(len(c.buckets))]
 }
 
-func (c *tokenCache) find(token string) *cacheEntry {
+func (c *tokenCache[T]) find(token string) *cacheEntry[T] {
 	for e := c.bucket(token).Load(); e != nil; e = e.next {
 		if e.token == token {
 			return e
@@ -39,7 +41,7 @@ func (c *tokenCache) find(token string) *cacheEntry {
 }
 
 // touch records a use. It returns false if the token has expired.
-func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
+func (e *cacheEntry[T]) touch(now time.Time, ttl time.Duration) bool {
 	last := e.lastUsed.Load()
 	if now.Sub(time.Unix(last, 0)) > ttl {
 		return false
@@ -56,17 +58,20 @@ func (e *cacheEntry) touch(now time.Time, ttl time.Duration) bool {
 var maxEntriesPerUser = mark.NewThreshold("token.maxEntriesPerUser", 1, 16)
 
 // add inserts a token, and evicts the expired tokens of its bucket.
-func (c *tokenCache) add(token, signingKey string, caller logentry.Caller, now time.Time, ttl time.Duration) {
+func (c *tokenCache[T]) add(
+	token string, terms T, caller logentry.Caller, now time.Time, ttl time.Duration,
+) {
 	bucket := c.bucket(token)
 	for {
 		old := bucket.Load()
-		head := &cacheEntry{token: token, signingKey: signingKey, caller: caller}
+		head := &cacheEntry[T]{token: token, terms: terms, caller: caller}
 		head.lastUsed.Store(now.Unix())
 		evicted := old.evictionCandidate(caller.User)
 		for e := old; e != nil; e = e.next {
 			last := e.lastUsed.Load()
 			if e != evicted && e.token != token && now.Sub(time.Unix(last, 0)) <= ttl {
-				kept := &cacheEntry{token: e.token, signingKey: e.signingKey, caller: e.caller, next: head.next}
+				kept := &cacheEntry[T]{token: e.token, terms: e.terms, caller: e.caller}
+				kept.next = head.next
 				kept.lastUsed.Store(last)
 				head.next = kept
 			}
@@ -79,7 +84,7 @@ func (c *tokenCache) add(token, signingKey string, caller logentry.Caller, now t
 
 // evictionCandidate returns the user's least recently used token in the list that starts at e, or
 // nil if the user is below maxEntriesPerUser.
-func (e *cacheEntry) evictionCandidate(user string) (oldest *cacheEntry) {
+func (e *cacheEntry[T]) evictionCandidate(user string) (oldest *cacheEntry[T]) {
 	n := 0
 	for ; e != nil; e = e.next {
 		if e.caller.User == user {

@@ -10,7 +10,7 @@ import (
 
 // Who logs in again and again does not fill the memory, and costs others nothing.
 func TestUses_ManyTokensOfOneUser(t *testing.T) {
-	var all tokenCache
+	var all tokenCache[string]
 	now := time.Unix(1000, 0)
 	all.add("of somebody else", "k", logentry.Caller{User: "somebody else"}, now, time.Hour)
 	tokens := 4 * maxEntriesPerUser.Get() * len(all.buckets)

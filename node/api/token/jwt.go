@@ -31,7 +31,17 @@ type JWT struct {
 	ttl                time.Duration
 	now                func() time.Time
 	parser             *jwt.Parser
+	validator          *jwt.Validator
 	history            func() uint64
+	cache              tokenCache[*jwtTerms]
+}
+
+// jwtTerms are the claims that say when and where a token is valid.
+type jwtTerms struct {
+	period     jwt.RegisteredClaims // exp and nbf
+	index      uint64
+	history    string
+	hasHistory bool
 }
 
 var _ call.Tokens = (*JWT)(nil)
@@ -69,6 +79,7 @@ func NewJWT(o JWTOptions, now func() time.Time) (*JWT, error) {
 		return nil, fmt.Errorf("auth: invalid token key for %s: %w", o.Method, err)
 	}
 	j.parser = jwt.NewParser(jwt.WithValidMethods([]string{o.Method}), jwt.WithTimeFunc(now))
+	j.validator = jwt.NewValidator(jwt.WithTimeFunc(now))
 	return j, nil
 }
 
@@ -140,27 +151,48 @@ func (j *JWT) historyClaim() string { return strconv.FormatUint(j.history(), 16)
 // Read implements call.Tokens.
 func (j *JWT) Read(v *statemachine.View, text string) (logentry.Caller, error) {
 	authEnabled, authRevision := v.Auth()
-	claims := jwt.MapClaims{}
-	if _, err := j.parser.ParseWithClaims(text, claims, func(*jwt.Token) (any, error) { return j.verifyKey, nil }); err != nil {
-		return invalidTokenResult(authEnabled)
-	}
-	user, _ := claims["username"].(string)
-	revision, hasRevision := parseUint(claims["revision"])
-	index, _ := parseUint(claims["index"])
-	if user == "" || !hasRevision {
+	caller, terms, ok := j.verify(text)
+	if !ok {
 		return invalidTokenResult(authEnabled)
 	}
 	applied, _ := v.Applied()
-	history, hasHistory := claims["history"].(string)
 	switch {
-	case index > applied, revision > authRevision:
+	case terms.index > applied, caller.AuthRevision > authRevision:
 		return logentry.Caller{}, call.ErrBehind
 	case !authEnabled:
 		return logentry.Caller{}, nil
-	case hasHistory && j.history != nil && history != j.historyClaim():
+	case terms.hasHistory && j.history != nil && terms.history != j.historyClaim():
 		return logentry.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 	}
-	return logentry.Caller{User: user, AuthRevision: revision}, nil
+	return caller, nil
+}
+
+// verify returns the claims of a token that is signed and has not expired. A signature costs
+// several times as much as a get, so it is checked once. The cache never extends a token's life.
+func (j *JWT) verify(text string) (caller logentry.Caller, terms *jwtTerms, ok bool) {
+	now := j.now()
+	cached := j.cache.find(text)
+	hit := cached != nil && cached.touch(now, j.ttl)
+	if hit {
+		return cached.caller, cached.terms, j.validator.Validate(&cached.terms.period) == nil
+	}
+	claims := jwt.MapClaims{}
+	key := func(*jwt.Token) (any, error) { return j.verifyKey, nil }
+	if _, err := j.parser.ParseWithClaims(text, claims, key); err != nil {
+		return caller, nil, false
+	}
+	caller.User, _ = claims["username"].(string)
+	caller.AuthRevision, ok = parseUint(claims["revision"])
+	if caller.User == "" || !ok {
+		return caller, nil, false
+	}
+	terms = &jwtTerms{}
+	terms.period.ExpiresAt, _ = claims.GetExpirationTime() // the parser has checked both
+	terms.period.NotBefore, _ = claims.GetNotBefore()
+	terms.index, _ = parseUint(claims["index"])
+	terms.history, terms.hasHistory = claims["history"].(string)
+	j.cache.add(text, terms, caller, now, j.ttl)
+	return caller, terms, true
 }
 
 // invalidTokenResult returns the result of Read for an invalid token. While authentication is

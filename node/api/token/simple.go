@@ -39,7 +39,7 @@ type Simple struct {
 	key     Key
 	ttl     time.Duration
 	now     func() time.Time
-	cache   tokenCache
+	cache   tokenCache[string] // with the shared secret that signed each token, if any
 }
 
 var _ call.Tokens = (*Simple)(nil)
@@ -111,7 +111,8 @@ func (s *Simple) message(content []byte) []byte {
 // a member's signature lasts while it is in use, also if its key has been dropped since.
 func (s *Simple) Read(v *statemachine.View, text string) (logentry.Caller, error) {
 	authEnabled, _ := v.Auth()
-	if cached := s.cache.find(text); authEnabled && cached != nil && cached.signingKey == string(v.TokenKey()) {
+	cached := s.cache.find(text)
+	if authEnabled && cached != nil && cached.terms == string(v.TokenKey()) {
 		if !cached.touch(s.now(), s.ttl) {
 			return logentry.Caller{}, rpctypes.ErrGRPCInvalidAuthToken
 		}

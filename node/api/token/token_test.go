@@ -215,6 +215,31 @@ func TestJWT_TheTokenDoesNotChooseItsMethod(t *testing.T) {
 	}
 }
 
+// A cached token is not parsed again, and is valid exactly as long as any other.
+func TestJWT_IsVerifiedOnce(t *testing.T) {
+	w := newWorld()
+	history := uint64(1)
+	j := newJWT(t, token.JWTOptions{Method: "HS256", Private: []byte("key"), TTL: time.Minute,
+		History: func() uint64 { return history }}, w.now)
+	behind := w.view()
+	w.apply(&pb.InternalRaftRequest{AuthRoleAdd: &pb.AuthRoleAddRequest{Name: "r"}})
+	v, invalid := w.view(), rpctypes.ErrGRPCInvalidAuthToken
+	text := issue(t, j, v, "alice")
+	reads(t, j, v, text, "alice", nil)
+	if allocs := testing.AllocsPerRun(10, func() { _, _ = j.Read(v, text) }); allocs > 10 {
+		t.Errorf("reading it again allocates %v times", allocs)
+	}
+	reads(t, j, v, "x"+text[1:], "", invalid)
+	reads(t, j, behind, text, "", call.ErrBehind)
+	history = 2
+	reads(t, j, v, text, "", invalid)
+	history = 1
+	w.time = w.time.Add(time.Minute - time.Nanosecond)
+	reads(t, j, v, text, "alice", nil)
+	w.time = w.time.Add(time.Nanosecond)
+	reads(t, j, v, text, "", invalid)
+}
+
 // Tokens that somebody else has signed, as etcd takes them. They have no index.
 func TestJWT_SignedElsewhere(t *testing.T) {
 	w := newWorld()

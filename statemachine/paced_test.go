@@ -133,7 +133,7 @@ func TestPaced_AReadReportsItsLists(t *testing.T) {
 	view := m.Publish()
 	const ranges = 5
 	for by, lists := range map[pb.RangeRequest_SortTarget]int64{
-		pb.RangeRequest_MOD: 1, pb.RangeRequest_VALUE: ranges + 2,
+		pb.RangeRequest_MOD: 2, pb.RangeRequest_VALUE: ranges + 2,
 	} {
 		r := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: 2,
 			SortTarget: by, SortOrder: pb.RangeRequest_DESCEND}

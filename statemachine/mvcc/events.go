@@ -37,7 +37,7 @@ type SeekLimits struct {
 // EventIterator iterates over a view's events in revision order.
 type EventIterator struct {
 	view     *View
-	found    []*store.Version // the result of a search by key; if nil, positions refer to the log
+	found    []foundEvent // the result of a search by key; if nil, positions refer to the log
 	pos, end int64
 	wasted   int // see Skipped
 }
@@ -100,7 +100,7 @@ func (it *EventIterator) Skipped() int { return it.wasted }
 
 func (it *EventIterator) at(pos int64) *store.Version {
 	if it.found != nil {
-		return it.found[pos]
+		return it.found[pos].version
 	}
 	return it.view.log.At(pos)
 }
@@ -110,19 +110,23 @@ func (it *EventIterator) at(pos int64) *store.Version {
 // gives up and returns false.
 func (rd *Reader) seekEvents(
 	s Span, from, until int64, budget int,
-) (found []*store.Version, visited int, ok bool) {
+) (found []foundEvent, visited int, ok bool) {
 	if !s.point && count(rd.live, s)+count(rd.dead, s) > budget {
 		return nil, 1, false
 	}
 	visitChain := func(chain uint32) bool {
 		visited++
-		for v := rd.store.Newest(chain); v != nil && v.Main() >= from; v = rd.store.Before(v) {
+		for v := rd.store.Newest(chain); v != nil; v = rd.store.Before(v) {
+			rev := v.Revision()
+			if rev.Main < from {
+				break
+			}
 			visited++
 			if visited > budget {
 				return false
 			}
-			if v.Main() <= until {
-				found = append(found, v)
+			if rev.Main <= until {
+				found = append(found, foundEvent{rev, v})
 			}
 		}
 		return visited <= budget
@@ -139,12 +143,12 @@ func (rd *Reader) seekEvents(
 			return nil, budget, false
 		}
 	}
-	sortByRevision(found)
+	slices.SortFunc(found, func(a, b foundEvent) int { return a.revision.Compare(b.revision) })
 	return found, visited, true
 }
 
-func sortByRevision(versions []*store.Version) {
-	slices.SortFunc(versions, func(a, b *store.Version) int {
-		return a.Revision().Compare(b.Revision())
-	})
+// foundEvent is a version with its revision, so that a sort need not decode it.
+type foundEvent struct {
+	revision store.Revision
+	version  *store.Version
 }

@@ -31,7 +31,7 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 	if rev == 0 {
 		rev = v.rev
 	}
-	h := rowHasher{pacer: v.pacer, crc: crc32.Update(0, castagnoli, []byte("key"))}
+	h := rowHasher{pacer: v.pacer, pending: []byte("key")}
 	keptAt := rev
 	if v.countAt(AllKeys(), rev) == 0 {
 		keptAt = v.compacted // as etcd does
@@ -41,26 +41,28 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 		h.add(v.store.At(kept[0].chain, keptAt))
 	}
 	if bumped > 0 {
-		h.crc = crc32.Update(h.crc, castagnoli, h.rowKey(store.Revision{Main: bumped}))
+		h.addRowKey(store.Revision{Main: bumped})
 	}
 	for ; len(kept) > 0 && v.Err() == nil; kept = kept[1:] {
 		h.add(v.store.At(kept[0].chain, keptAt))
 	}
-	for pos := v.log.Find(v.compacted + 1); pos < v.log.End() && v.Err() == nil; pos++ {
-		ver := v.log.At(pos)
-		if ver.Main() > rev {
-			break
-		}
-		h.add(ver)
+	end := v.log.Find(rev + 1)
+	for pos := v.log.Find(v.compacted + 1); pos < end && v.Err() == nil; pos++ {
+		h.add(v.log.At(pos))
 	}
+	h.flush()
 	return h.crc, v.compacted, v.Err()
 }
 
+// hashBatchBytes is the input from which a CRC runs at full speed, which is several times that for
+// one small row.
+const hashBatchBytes = 4 << 10
+
 // rowHasher hashes versions as rows of etcd's key bucket.
 type rowHasher struct {
-	crc   uint32
-	buf   []byte
-	pacer *Pacer
+	crc     uint32
+	pending []byte // not in crc yet
+	pacer   *Pacer
 }
 
 // add hashes one row. The row's key is the revision, followed by 't' for a tombstone. The value of
@@ -69,19 +71,30 @@ func (h *rowHasher) add(v *store.Version) {
 	if !h.pacer.spend(visitBytes) {
 		return
 	}
-	b := h.rowKey(v.Revision())
-	if v.Deleted() {
+	main, tombstone := v.ModRevision()
+	h.addRowKey(store.Revision{Main: main, Sub: int64(v.Sub())})
+	switch kv := v.KV(); {
+	case tombstone:
 		row := store.KeyValue{Key: v.Key()}
-		b = row.Append(append(b, 't'))
-		h.crc = crc32.Update(h.crc, castagnoli, b)
-	} else {
-		h.crc = v.UpdateCRC(crc32.Update(h.crc, castagnoli, b))
+		h.pending = row.Append(append(h.pending, 't'))
+	case v.External() || len(kv) >= hashBatchBytes:
+		h.flush()
+		h.crc = v.UpdateCRC(h.crc)
+	default:
+		h.pending = append(h.pending, kv...)
 	}
-	h.buf = b
+	if len(h.pending) >= hashBatchBytes {
+		h.flush()
+	}
 }
 
-// rowKey returns a revision in etcd's encoding.
-func (h *rowHasher) rowKey(r store.Revision) []byte {
-	b := binary.BigEndian.AppendUint64(h.buf[:0], uint64(r.Main))
-	return binary.BigEndian.AppendUint64(append(b, '_'), uint64(r.Sub))
+// addRowKey adds a revision in etcd's encoding.
+func (h *rowHasher) addRowKey(r store.Revision) {
+	b := binary.BigEndian.AppendUint64(h.pending, uint64(r.Main))
+	h.pending = binary.BigEndian.AppendUint64(append(b, '_'), uint64(r.Sub))
+}
+
+func (h *rowHasher) flush() {
+	h.crc = crc32.Update(h.crc, castagnoli, h.pending)
+	h.pending = h.pending[:0]
 }

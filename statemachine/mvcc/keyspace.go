@@ -282,7 +282,7 @@ func (ks *Keyspace) appendTombstone(chain uint32, prev *store.Version) {
 }
 
 func (ks *Keyspace) moveToDead(key []byte, chain uint32) {
-	ks.live.Delete(key)
+	ks.live.DeleteRun([]uint32{chain})
 	ks.dead.Insert(key, chain)
 	ks.treesDirty = true
 }

@@ -54,8 +54,7 @@ func (rd *Reader) RangePart(req *pb.RangeRequest, maxBytes int) (*RangeResult, e
 	res.keysOnly = req.GetKeysOnly()
 	s := NewSpan(req.GetKey(), req.GetRangeEnd())
 	if s.point {
-		rd.collectOne(res, s.start, rev)
-		res.versions = filter(res.versions, req)
+		rd.collectOne(res, s.start, rev, req)
 		return res, nil
 	}
 	limit := req.GetLimit()
@@ -97,7 +96,7 @@ func (rd *Reader) ScanCost(req *pb.RangeRequest) int64 {
 		return 0
 	}
 	keys := int64(count(rd.live, s))
-	if limit := scanLimit(req); limit > 0 {
+	if limit := scanLimit(req); limit > 0 && !hasRevisionFilter(req) {
 		keys = min(keys, limit)
 	}
 	return keys
@@ -120,10 +119,11 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 		return nil, errCanceled
 	}
 	res := &RangeResult{Revision: rd.rev, store: rd.store, pacer: rd.pacer}
+	res.keysOnly = req.GetKeysOnly()
 	s := NewSpan(req.GetKey(), req.GetRangeEnd())
 	switch {
 	case s.point:
-		rd.collectOne(res, s.start, rev)
+		rd.collectOne(res, s.start, rev, req)
 		if req.GetCountOnly() {
 			res.versions = nil
 			return res, nil
@@ -132,46 +132,46 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 		res.Count = rd.countAt(s, rev)
 		return res, rd.Err()
 	default:
-		rd.collect(res, s, rev, scanLimit(req))
+		rd.collect(res, s, rev, req)
 	}
-	if req.GetKeysOnly() {
-		res.size = 0
-	}
-	if hasRevisionFilter(req) {
-		res.versions = filter(res.versions, req)
-		res.size = 0
-	}
-	res.keysOnly = req.GetKeysOnly()
 	if req.GetSortTarget() == pb.RangeRequest_VALUE && len(res.versions) > 1 {
 		res.unsorted = req
 		return res, rd.Err()
 	}
-	sortVersions(req, res.versions, lessBy(req.GetSortTarget()), rd.pacer)
+	res.sortByField(req)
 	res.truncate(req.GetLimit())
 	return res, rd.Err()
 }
 
-func (rd *Reader) collectOne(res *RangeResult, key []byte, rev int64) {
+func (rd *Reader) collectOne(res *RangeResult, key []byte, rev int64, req *pb.RangeRequest) {
 	v := rd.GetAt(key, rev)
 	if v == nil {
 		return
 	}
-	res.single[0] = v
-	res.versions = res.single[:]
-	res.external = v.External()
 	res.Count = 1
+	if passesFilters(v, req) {
+		res.single[0] = v
+		res.versions = res.single[:]
+		res.external = v.External()
+	}
 }
 
-// collect adds up to limit versions to res, or all if limit is 0. It counts all of them.
-func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
+// collect adds the versions that pass req's filters to res, up to scanLimit. It counts all keys.
+func (rd *Reader) collect(res *RangeResult, s Span, rev int64, req *pb.RangeRequest) {
+	limit := scanLimit(req)
 	if limit > 0 && limit <= int64(smallResultLen.Get()) {
 		res.versions = make([]*store.Version, 0, limit)
 	}
+	filtered := hasRevisionFilter(req)
 	truncated := false
 	rd.scanAt(s, rev, func(v *store.Version) bool {
 		if limit > 0 && int64(len(res.versions)) >= limit {
 			truncated = true
 			return false
+		}
+		res.Count++
+		if filtered && !passesFilters(v, req) {
+			return true
 		}
 		if len(res.versions) == smallResultLen.Get() {
 			total := int64(count(rd.live, s))
@@ -183,10 +183,13 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 			res.versions = make([]*store.Version, len(collected), total)
 			copy(res.versions, collected)
 		}
-		res.add(v, res.encodedSize(v))
+		size := 0 // a limit would discard the sum
+		if req.GetLimit() <= 0 {
+			size = res.encodedSize(v)
+		}
+		res.add(v, size)
 		return true
 	})
-	res.Count = int64(len(res.versions))
 	if truncated {
 		res.Count = rd.countAt(s, rev)
 	}
@@ -196,7 +199,7 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev, limit int64) {
 // needed. It exceeds the request's limit by one, to determine More.
 func scanLimit(req *pb.RangeRequest) int64 {
 	n := req.GetLimit()
-	if n <= 0 || n == math.MaxInt64 || !inKeyOrder(req) || hasRevisionFilter(req) {
+	if n <= 0 || n == math.MaxInt64 || !inKeyOrder(req) {
 		return 0
 	}
 	return n + 1
@@ -205,17 +208,6 @@ func scanLimit(req *pb.RangeRequest) int64 {
 func hasRevisionFilter(req *pb.RangeRequest) bool {
 	return req.GetMinModRevision() != 0 || req.GetMaxModRevision() != 0 ||
 		req.GetMinCreateRevision() != 0 || req.GetMaxCreateRevision() != 0
-}
-
-// filter removes the versions that do not pass req's revision filters, in place.
-func filter(versions []*store.Version, req *pb.RangeRequest) []*store.Version {
-	kept := versions[:0]
-	for _, v := range versions {
-		if passesFilters(v, req) {
-			kept = append(kept, v)
-		}
-	}
-	return kept
 }
 
 func passesFilters(v *store.Version, req *pb.RangeRequest) bool {

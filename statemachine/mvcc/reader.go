@@ -1,8 +1,6 @@
 package mvcc
 
 import (
-	"bytes"
-
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -144,7 +142,7 @@ func (rd *Reader) Len(set KeySet) int { return rd.tree(set).Len() }
 
 // Count returns the number of a set's keys in r, without visiting them.
 func (rd *Reader) Count(set KeySet, r auth.Range) int {
-	return count(rd.tree(set), Span{start: []byte(r.Start), end: []byte(r.End), open: r.End == ""})
+	return count(rd.tree(set), spanOf(r))
 }
 
 // NthKey returns the key of a set at offset n among its keys from start on, or false if there are
@@ -167,37 +165,32 @@ func (rd *Reader) tree(set KeySet) *keytree.Tree {
 
 // scanAt is like Scan at any readable revision. s must not be a single key.
 func (rd *Reader) scanAt(s Span, rev int64, f func(v *store.Version) bool) {
+	var live, dead KeyScanner
 	if rev == rd.rev {
-		rd.store.NewestFrom(rd.live, s.start, func(newest *store.Version) bool {
+		live.start(rd, Live, s, noHistory)
+	} else {
+		live.start(rd, Live, s, rev)
+		dead.start(rd, Deleted, s, rev)
+	}
+	for keys := FirstOf(&live, &dead); keys != nil; keys = FirstOf(&live, &dead) {
+		other := &dead
+		if keys == other {
+			other = &live
+		}
+		run := keys.runBefore(other)
+		for _, newest := range run {
 			v, _ := rd.store.Seen(newest, rev)
-			return !s.endsBefore(v.Key()) && f(v) && rd.pacer.spend(visitBytes)
-		})
-		return
-	}
-	more := true
-	visit := func(newest *store.Version) {
-		more = !s.endsBefore(newest.Key()) && rd.pacer.spend(visitBytes)
-		if v, _ := rd.store.Seen(newest, rev); more && v != nil {
-			more = f(v)
+			if v != nil && !f(v) || !rd.pacer.spend(visitBytes) {
+				return
+			}
 		}
+		keys.skip(len(run))
 	}
-	dead := peekIterator{it: rd.dead.From(s.start)}
-	dead.advance(rd.store)
-	visitDead := func(before []byte) {
-		for more && dead.chain != 0 && (before == nil || bytes.Compare(dead.key, before) < 0) {
-			visit(rd.store.Newest(dead.chain))
-			dead.advance(rd.store)
-		}
-	}
-	rd.store.NewestFrom(rd.live, s.start, func(newest *store.Version) bool {
-		visitDead(newest.Key())
-		if more {
-			visit(newest)
-		}
-		return more
-	})
-	visitDead(nil)
 }
+
+// eventsPerKey is how many events a count visits in the time of one key. The events are consecutive
+// in memory, and the keys scattered.
+const eventsPerKey = 2
 
 var markCountByEvents = mark.New("keys at an old revision are counted from the later events")
 
@@ -206,7 +199,7 @@ var markCountByEvents = mark.New("keys at an old revision are counted from the l
 // proportion to the writes since its revision, and not to the keys that remain.
 func (rd *Reader) countAt(s Span, rev int64) (n int64) {
 	events, keys := rd.countCosts(s, rev)
-	if keys < events {
+	if keys*eventsPerKey < events {
 		rd.scanAt(s, rev, func(*store.Version) bool {
 			n++
 			return true
@@ -215,16 +208,24 @@ func (rd *Reader) countAt(s Span, rev int64) (n int64) {
 	}
 	markCountByEvents.HitIf(events > 0)
 	n = int64(count(rd.live, s))
-	for pos := rd.log.End() - events; pos < rd.log.End() && rd.pacer.spend(visitBytes); pos++ {
-		v := rd.log.At(pos)
-		if bytes.Compare(v.Key(), s.start) < 0 || s.endsBefore(v.Key()) {
-			continue
+	var buf [store.MaxSearched]*store.Version
+	for pos := rd.log.End() - events; pos < rd.log.End() && rd.Err() == nil; {
+		puts := buf[:0]
+		for ; pos < rd.log.End() && len(puts) < len(buf) && rd.pacer.spend(visitBytes); pos++ {
+			switch v := rd.log.At(pos); {
+			case !s.Contains(v.Key()):
+			case !v.Deleted():
+				puts = append(puts, v)
+			case rd.store.Before(v) != nil: // only a live key is deleted
+				n++
+			}
 		}
-		if !v.Deleted() {
+		rd.store.TouchBefore(puts)
+		for _, v := range puts {
 			n--
-		}
-		if prev := rd.store.Before(v); prev != nil && !prev.Deleted() {
-			n++
+			if prev := rd.store.Before(v); prev != nil && !prev.Deleted() {
+				n++
+			}
 		}
 	}
 	return n

@@ -80,17 +80,22 @@ func (r *RangeResult) Response() *pb.RangeResponse {
 
 // KeyValue returns the i-th key-value, which shares the stored bytes.
 func (r *RangeResult) KeyValue(i int) *mvccpb.KeyValue {
-	kv := keysOnlyFields(r.versions[i])
-	if !r.keysOnly {
-		kv = store.ReadKeyValue(r.encoded(i))
-	}
+	kv := r.fields(i)
 	return kv.Message()
+}
+
+func (r *RangeResult) fields(i int) store.KeyValue {
+	if r.keysOnly {
+		return keysOnlyFields(r.versions[i])
+	}
+	return store.ReadKeyValue(r.encoded(i))
 }
 
 // Size returns the number of bytes that AppendKVs appends.
 func (r *RangeResult) Size() int {
 	if r.size == 0 {
-		for _, v := range r.versions {
+		for i, v := range r.versions {
+			r.prefetch(i)
 			r.size += r.encodedSize(v)
 		}
 	}
@@ -215,6 +220,7 @@ func (r *RangeResult) keyValues() []*mvccpb.KeyValue {
 	}
 	kvs := make([]*mvccpb.KeyValue, len(r.versions))
 	for i := range kvs {
+		r.prefetch(i)
 		kvs[i] = r.KeyValue(i)
 	}
 	return kvs

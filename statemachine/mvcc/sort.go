@@ -12,29 +12,60 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-type lessFunc func(a, b *store.Version) bool
+// maxSelected is the largest limit for which a sort first tries selectFirst.
+const maxSelected = 1024
 
-// sortVersions sorts versions, which are in key order, as far as req requires. Like etcd, it uses
-// sort.Sort and compares only the sort target, so that ties come out in the same order as in etcd.
-func sortVersions(req *pb.RangeRequest, versions []*store.Version, less lessFunc, p *Pacer) {
-	descending := req.GetSortOrder() == pb.RangeRequest_DESCEND
-	if less == nil || len(versions) < 2 || inKeyOrder(req) {
+// sortByField sorts the versions, which are in key order, as far as req requires. It does nothing
+// for a sort by value, and for an unknown target, which request validation refuses.
+func (r *RangeResult) sortByField(req *pb.RangeRequest) {
+	if len(r.versions) < 2 || inKeyOrder(req) {
 		return
 	}
-	if req.GetLimit() == 1 { // as for lock waiters; this needs no full sort
-		first, unique := findFirst(versions, descending, func(a, b *store.Version) bool {
-			return p.spend(visitBytes) && less(a, b)
-		})
-		if unique {
-			versions[0] = first
+	var number func(*store.Version) int64
+	switch req.GetSortTarget() {
+	case pb.RangeRequest_KEY:
+		slices.Reverse(r.versions)
+		return
+	case pb.RangeRequest_VERSION:
+		number = func(v *store.Version) int64 { return v.Fields().Number }
+	case pb.RangeRequest_CREATE:
+		number = func(v *store.Version) int64 { return v.Fields().Create }
+	case pb.RangeRequest_MOD:
+		number = (*store.Version).Main
+	default:
+		return
+	}
+	// Decoding a version in each comparison would cost a cache miss each time.
+	numbers := make([]int64, len(r.versions))
+	r.pacer.hold((cap(r.versions) + len(numbers)) * pointerBytes)
+	for i, v := range r.versions {
+		if !r.pacer.spend(visitBytes) {
+			return
+		}
+		r.prefetch(i)
+		numbers[i] = number(v)
+	}
+	sortVersions(req, r.versions, &numberSorter{r.versions, numbers, r.pacer})
+}
+
+// sortVersions sorts versions as far as req's limit requires; those beyond it are then arbitrary.
+// by compares and swaps them. Like etcd, it uses sort.Sort and compares only the sort target, so
+// that ties come out in the same order as in etcd.
+func sortVersions(req *pb.RangeRequest, versions []*store.Version, by sort.Interface) {
+	if req.GetSortOrder() == pb.RangeRequest_DESCEND {
+		by = sort.Reverse(by)
+	}
+	if limit := req.GetLimit(); limit > 0 && limit <= maxSelected && limit < int64(len(versions)) {
+		if indexes, ok := selectFirst(by, int(limit)); ok {
+			first := make([]*store.Version, len(indexes))
+			for i, index := range indexes {
+				first[i] = versions[index]
+			}
+			copy(versions, first)
 			return
 		}
 	}
-	if descending {
-		sort.Sort(sort.Reverse(&versionSorter{versions, less, p}))
-	} else {
-		sort.Sort(&versionSorter{versions, less, p})
-	}
+	sort.Sort(by)
 }
 
 // inKeyOrder reports whether req needs no sort. A sort target without an order is ascending.
@@ -42,49 +73,51 @@ func inKeyOrder(req *pb.RangeRequest) bool {
 	return req.GetSortTarget() == pb.RangeRequest_KEY && req.GetSortOrder() != pb.RangeRequest_DESCEND
 }
 
-// lessBy returns the comparison for a sort target. It returns nil for values (see valueComparer),
-// and for an unknown target, which request validation refuses.
-func lessBy(target pb.RangeRequest_SortTarget) lessFunc {
-	switch target {
-	case pb.RangeRequest_KEY:
-		return func(a, b *store.Version) bool { return bytes.Compare(a.Key(), b.Key()) < 0 }
-	case pb.RangeRequest_VERSION:
-		return func(a, b *store.Version) bool { return a.Fields().Number < b.Fields().Number }
-	case pb.RangeRequest_CREATE:
-		return func(a, b *store.Version) bool { return a.Fields().Create < b.Fields().Create }
-	case pb.RangeRequest_MOD:
-		return func(a, b *store.Version) bool { return a.Main() < b.Main() }
+// selectFirst returns the indexes of the n elements that sort first, in order, and usually compares
+// each of the others once. data must have more than n. It returns false if any of the n ties with
+// another element; only the sort can then choose between them.
+func selectFirst(data sort.Interface, n int) (indexes []int, ok bool) {
+	best := make([]int, 0, n+1) // the extra one reveals a tie at the limit
+	for i := range data.Len() {
+		if len(best) > n {
+			if !data.Less(i, best[n]) {
+				continue
+			}
+			best = best[:n]
+		}
+		at := sort.Search(len(best), func(j int) bool { return data.Less(i, best[j]) })
+		best = slices.Insert(best, at, i)
 	}
-	return nil
+	for i := range n {
+		if !data.Less(best[i], best[i+1]) {
+			return nil, false
+		}
+	}
+	return best[:n], true
 }
 
-// findFirst returns the version that sorts first. unique is false if several versions tie for the
-// first position; only the sort can then choose between them.
-func findFirst(
-	versions []*store.Version, descending bool, less lessFunc,
-) (first *store.Version, unique bool) {
-	first = versions[0]
-	unique = true
-	for _, v := range versions[1:] {
-		a := v
-		b := first
-		if descending {
-			a, b = b, a
-		}
-		switch {
-		case less(a, b):
-			first = v
-			unique = true
-		case !less(b, a):
-			unique = false
-		}
-	}
-	return first, unique
+// numberSorter sorts versions by a number for each.
+type numberSorter struct {
+	vs      []*store.Version
+	numbers []int64
+	pacer   *Pacer
+}
+
+func (s *numberSorter) Len() int { return len(s.vs) }
+
+func (s *numberSorter) Swap(i, j int) {
+	s.vs[i], s.vs[j] = s.vs[j], s.vs[i]
+	s.numbers[i], s.numbers[j] = s.numbers[j], s.numbers[i]
+}
+
+// Less is like versionSorter.Less.
+func (s *numberSorter) Less(i, j int) bool {
+	return s.pacer.spend(visitBytes) && s.numbers[i] < s.numbers[j]
 }
 
 type versionSorter struct {
 	vs    []*store.Version
-	less  lessFunc
+	less  func(a, b *store.Version) bool
 	pacer *Pacer
 }
 
@@ -104,7 +137,7 @@ func (r *RangeResult) sortByValue() error {
 	// The order of ties depends on the initial order. Sort a copy, so that a failure preserves it.
 	c := newValueComparer(r.store, r.versions, r.pacer)
 	sorted := slices.Clone(r.versions)
-	sortVersions(r.unsorted, sorted, c.less, r.pacer)
+	sortVersions(r.unsorted, sorted, &versionSorter{sorted, c.less, r.pacer})
 	if err := cmp.Or(r.pacer.Err(), c.err); err != nil {
 		return err
 	}

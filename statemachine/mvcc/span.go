@@ -1,6 +1,10 @@
 package mvcc
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/detcd/detcd/statemachine/auth"
+)
 
 // Span is a range of keys, as the key and range_end fields of the API define it.
 type Span struct {
@@ -19,6 +23,10 @@ func NewSpan(key, rangeEnd []byte) Span {
 		return Span{start: key, open: true}
 	}
 	return Span{start: key, end: rangeEnd}
+}
+
+func spanOf(r auth.Range) Span {
+	return Span{start: []byte(r.Start), end: []byte(r.End), open: r.End == ""}
 }
 
 // AllKeys returns the span that contains every key.

@@ -1,41 +1,11 @@
 package store
 
-import (
-	"github.com/detcd/detcd/statemachine/keytree"
-)
-
 // The versions of a range are scattered in memory, so each costs a cache miss. The CPU can overlap
 // misses, but only within a few hundred instructions, which is less than the work for one version.
 // So versions are prefetched ("touched") in batches.
 
-// MaxPrefetched is the maximum prefetch batch. The first batches are smaller, as most ranges are
-// short.
+// MaxPrefetched is the prefetch batch for a list of versions.
 const MaxPrefetched = 16
-
-// NewestFrom calls f with the newest version of each key at or above from, in order, until f
-// returns false.
-func (s *Store) NewestFrom(t *keytree.Tree, from []byte, f func(newest *Version) bool) {
-	var chains [MaxPrefetched]uint32
-	var versions [MaxPrefetched]*Version
-	it := t.From(from)
-	for batch := 1; ; batch = min(2*batch, MaxPrefetched) {
-		n := it.NextBatch(chains[:batch])
-		if n == 0 {
-			return
-		}
-		for i, chain := range chains[:n] {
-			versions[i] = s.Newest(chain)
-		}
-		if n > 1 {
-			Touch(versions[:n])
-		}
-		for _, v := range versions[:n] {
-			if !f(v) {
-				return
-			}
-		}
-	}
-}
 
 // MaxSearched is the prefetch batch of a search. It exceeds MaxPrefetched, as a search visits all
 // keys.

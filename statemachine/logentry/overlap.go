@@ -1,135 +1,183 @@
 package logentry
 
 import (
-	"maps"
+	"bytes"
 	"slices"
-	"sort"
-	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// writeSet is every key that a list of operations may write, in any branch of its nested
-// transactions.
-type writeSet struct {
-	puts    map[string]bool
-	deletes deleteSet
-}
-
-// checkOverlap returns the write set of ops. It fails if two operations put the same key, or if one
-// puts a key that another deletes. The two branches of a nested transaction may overlap.
+// checkOverlap fails if two operations of r put the same key, or if one puts a key that another
+// deletes. The two branches of a transaction may overlap.
 //
 // As in etcd, the deletes of a nested transaction are checked against the puts of its own level and
-// of later nested transactions, but not of earlier ones.
-func checkOverlap(ops []*pb.RequestOp) (writeSet, error) {
-	w := writeSet{puts: map[string]bool{}, deletes: deleteSet{keys: map[string]bool{}}}
+// of later nested transactions, but not of earlier ones. So each branch is listed as its deletes,
+// its nested transactions and its puts, and a put is checked against the writes before it.
+func checkOverlap(r *pb.TxnRequest) error {
+	if !mayWriteTwice(r) {
+		return nil
+	}
+	ops := len(r.GetSuccess()) + len(r.GetFailure())
+	l := writeList{writes: make([]write, 0, ops+1), puts: make([]listedPut, 0, ops)}
+	l.addTxn(r)
+	l.rankKeys()
+	if make(writeCounts, len(l.puts)).addAll(l.writes) {
+		return nil
+	}
+	return rpctypes.ErrGRPCDuplicateKey
+}
+
+// mayWriteTwice is false if each branch has at most one operation, which is not nested.
+func mayWriteTwice(r *pb.TxnRequest) bool {
+	for _, ops := range [...][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
+		if len(ops) > 1 || len(ops) == 1 && ops[0].GetRequestTxn() != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// write is a put, a delete, or the start of a transaction.
+type write struct {
+	isPut  bool
+	delete *pb.DeleteRangeRequest
+	// from and to bound the keys that it writes, as indexes in writeList.puts.
+	from, to int
+	// success and failure are the lengths of a transaction's branches, which follow it in the list.
+	success, failure int
+}
+
+// writeList is the writes of a transaction, in the order of the check.
+type writeList struct {
+	writes []write
+	puts   []listedPut // sorted by rankKeys
+}
+
+type listedPut struct {
+	key   []byte
+	write int // index in writeList.writes
+}
+
+func (l *writeList) addTxn(r *pb.TxnRequest) {
+	start := len(l.writes)
+	l.writes = append(l.writes, write{})
+	success := l.addBranch(r.GetSuccess())
+	failure := l.addBranch(r.GetFailure())
+	l.writes[start] = write{success: success, failure: failure}
+}
+
+func (l *writeList) addBranch(ops []*pb.RequestOp) (added int) {
+	start := len(l.writes)
 	for _, op := range ops {
 		if r := op.GetRequestDeleteRange(); r != nil {
-			w.deletes.add(r)
+			l.writes = append(l.writes, write{delete: r})
 		}
 	}
 	for _, op := range ops {
 		if r := op.GetRequestTxn(); r != nil {
-			err := w.addNested(r)
-			if err != nil {
-				return w, err
-			}
+			l.addTxn(r)
 		}
 	}
 	for _, op := range ops {
-		r := op.GetRequestPut()
-		if r == nil {
-			continue
-		}
-		if key := string(r.GetKey()); w.puts[key] || w.deletes.contains(key) {
-			return w, rpctypes.ErrGRPCDuplicateKey
-		}
-		w.puts[string(r.GetKey())] = true
-	}
-	return w, nil
-}
-
-func (w *writeSet) addNested(r *pb.TxnRequest) error {
-	success, err := checkOverlap(r.GetSuccess())
-	if err != nil {
-		return err
-	}
-	failure, err := checkOverlap(r.GetFailure())
-	if err != nil {
-		return err
-	}
-	// The two branches may put the same key, so both are checked before either is added.
-	for _, branch := range []writeSet{success, failure} {
-		for key := range branch.puts { // any overlap gives the same error, so order does not matter
-			if w.puts[key] || w.deletes.contains(key) {
-				return rpctypes.ErrGRPCDuplicateKey
-			}
+		if r := op.GetRequestPut(); r != nil {
+			l.puts = append(l.puts, listedPut{r.GetKey(), len(l.writes)})
+			l.writes = append(l.writes, write{isPut: true})
 		}
 	}
-	for _, branch := range []writeSet{success, failure} {
-		maps.Copy(w.puts, branch.puts)
-		w.deletes.union(branch.deletes)
-	}
-	return nil
+	return len(l.writes) - start
 }
 
-// deleteSet is a set of deleted keys and ranges.
-type deleteSet struct {
-	keys   map[string]bool
-	ranges []keyRange
-	merged bool // the ranges are sorted and disjoint
-}
-
-// keyRange is the range [start, end).
+// rankKeys sets the bounds of all writes. The first of equal keys stands for all of them.
 //
-// Elsewhere, a range_end of one zero byte means all keys from start on. Here it is the literal key
-// "\x00", so the range is empty. A transaction that deletes all keys from start on, and puts one of
+// Elsewhere, a range_end of one zero byte means all keys from key on. Here it is the literal key
+// "\x00", so the range is empty. A transaction that deletes all keys from key on, and puts one of
 // them, is therefore accepted. etcd's check does the same.
-type keyRange struct{ start, end string }
-
-func (d *deleteSet) add(r *pb.DeleteRangeRequest) {
-	if len(r.GetRangeEnd()) == 0 {
-		d.keys[string(r.GetKey())] = true
-		return
+func (l *writeList) rankKeys() {
+	slices.SortFunc(l.puts, func(a, b listedPut) int { return bytes.Compare(a.key, b.key) })
+	rank := 0
+	for i, p := range l.puts {
+		if !bytes.Equal(p.key, l.puts[rank].key) {
+			rank = i
+		}
+		l.writes[p.write].from = rank
+		l.writes[p.write].to = rank + 1
 	}
-	k := keyRange{start: string(r.GetKey()), end: string(r.GetRangeEnd())}
-	if k.start < k.end {
-		d.ranges = append(d.ranges, k)
-		d.merged = false
-	}
-}
-
-func (d *deleteSet) union(other deleteSet) {
-	maps.Copy(d.keys, other.keys)
-	if len(other.ranges) > 0 {
-		d.ranges = append(d.ranges, other.ranges...)
-		d.merged = false
-	}
-}
-
-func (d *deleteSet) contains(key string) bool {
-	if d.keys[key] {
-		return true
-	}
-	d.merge()
-	i := sort.Search(len(d.ranges), func(i int) bool { return d.ranges[i].end > key })
-	return i < len(d.ranges) && d.ranges[i].start <= key
-}
-
-func (d *deleteSet) merge() {
-	if d.merged {
-		return
-	}
-	slices.SortFunc(d.ranges, func(a, b keyRange) int { return strings.Compare(a.start, b.start) })
-	disjoint := d.ranges[:0]
-	for _, r := range d.ranges {
-		if last := len(disjoint) - 1; last >= 0 && r.start <= disjoint[last].end {
-			disjoint[last].end = max(disjoint[last].end, r.end)
+	compare := func(p listedPut, key []byte) int { return bytes.Compare(p.key, key) }
+	for i := range l.writes {
+		w := &l.writes[i]
+		if w.delete == nil {
 			continue
 		}
-		disjoint = append(disjoint, r)
+		from, found := slices.BinarySearchFunc(l.puts, w.delete.GetKey(), compare)
+		keys := 0
+		if end := w.delete.GetRangeEnd(); len(end) > 0 {
+			keys, _ = slices.BinarySearchFunc(l.puts[from:], end, compare)
+		} else if found {
+			keys = 1
+		}
+		w.from = from
+		w.to = from + keys
 	}
-	d.ranges = disjoint
-	d.merged = true
+}
+
+// writeCounts counts the writes of each key. It is a Fenwick tree of the differences between
+// neighbouring keys, so that adding a range takes logarithmic time.
+type writeCounts []int32
+
+// addAll adds writes in order. It returns false at a put whose key is already written.
+func (c writeCounts) addAll(writes []write) (ok bool) {
+	for len(writes) > 0 {
+		w := &writes[0]
+		if w.isPut && c.at(w.from) > 0 {
+			return false
+		}
+		c.add(writes[:1], 1)
+		writes = writes[1:]
+		if w.success > 0 && w.failure > 0 {
+			if !c.addBranches(writes[:w.success], writes[w.success:][:w.failure]) {
+				return false
+			}
+			writes = writes[w.success+w.failure:]
+		}
+	}
+	return true
+}
+
+// addBranches is addAll for two lists that may overlap each other. It takes the shorter one out
+// while it checks the other, so a write is visited at most a logarithmic number of times.
+func (c writeCounts) addBranches(short, long []write) (ok bool) {
+	if len(short) > len(long) {
+		short, long = long, short
+	}
+	if !c.addAll(short) {
+		return false
+	}
+	c.add(short, -1)
+	ok = c.addAll(long)
+	c.add(short, 1)
+	return ok
+}
+
+func (c writeCounts) add(writes []write, n int32) {
+	for i := range writes {
+		if w := &writes[i]; w.from < w.to {
+			c.addFrom(w.from, n)
+			c.addFrom(w.to, -n)
+		}
+	}
+}
+
+// addFrom adds n to the counts of a key and of all later ones.
+func (c writeCounts) addFrom(key int, n int32) {
+	for ; key < len(c); key |= key + 1 {
+		c[key] += n
+	}
+}
+
+func (c writeCounts) at(key int) (n int32) {
+	for ; key >= 0; key = key&(key+1) - 1 {
+		n += c[key]
+	}
+	return n
 }

@@ -64,11 +64,7 @@ func CheckTxn(r *pb.TxnRequest, maxOps int) error {
 	if err := checkTxnParts(r, maxOps, 1); err != nil {
 		return err
 	}
-	if _, err := checkOverlap(r.GetSuccess()); err != nil {
-		return err
-	}
-	_, err := checkOverlap(r.GetFailure())
-	return err
+	return checkOverlap(r)
 }
 
 func checkTxnParts(r *pb.TxnRequest, maxOps, depth int) error {

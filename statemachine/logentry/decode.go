@@ -156,7 +156,7 @@ func (e *Proposal) decodeRequests(d *codec.Decoder, s *Scratch) error {
 			return fmt.Errorf("statemachine: request %d of %d in a batch: %w",
 				i, n, codec.ErrMalformed)
 		}
-		if r := decodeUpdate(body); r != nil {
+		if r := decodeTxnRequest(body); r != nil {
 			e.Requests[i] = r
 			continue
 		}

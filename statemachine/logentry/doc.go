@@ -8,7 +8,7 @@
 //   - The package has no state. Each function depends on its arguments only.
 //   - The encodings are stored in WALs and backups, and sent to peers. They change only with a new
 //     format version, and all earlier versions stay readable.
-//   - The handwritten codecs for puts and updates are equivalent to package proto. They leave any
-//     input that they do not fully understand to that package.
+//   - The handwritten codecs for puts and transactions are equivalent to package proto. They leave
+//     any input that they do not fully understand to that package.
 //   - Decoded requests may share memory with the input, which must not change afterwards.
 package logentry

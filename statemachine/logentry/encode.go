@@ -70,11 +70,14 @@ func (e *Proposal) EncodeInto(buffer []byte, in format.Version) []byte {
 // RequestSize is equivalent to proto.Size, which is slow for a message with this many fields.
 func RequestSize(r *pb.InternalRaftRequest) int {
 	if isPlainPut(r) {
-		return pbfield.IntSize(int64(r.ID)) + pbfield.MessageSize(putSize(r.Put))
+		var f opFields
+		f.setPut(r.Put)
+		return pbfield.IntSize(int64(r.ID)) + pbfield.MessageSize(f.size())
 	}
-	if u, ok := asUpdate(r); ok {
-		txn, _, _, _ := u.sizes()
-		return pbfield.MessageSize(txn)
+	var txn txnEncoder
+	size, isTxn := txn.measure(r)
+	if isTxn {
+		return pbfield.MessageSize(size)
 	}
 	return proto.Size(r)
 }
@@ -151,8 +154,11 @@ func appendRequest(out []byte, r *pb.InternalRaftRequest) []byte {
 	if isPlainPut(r) {
 		return appendPut(out, r)
 	}
-	if u, ok := asUpdate(r); ok {
-		return u.append(out)
+	var txn txnEncoder
+	size, isTxn := txn.measure(r)
+	if isTxn {
+		out = binary.AppendUvarint(out, uint64(pbfield.MessageSize(size)))
+		return txn.append(pbfield.BeginMessage(out, requestTxn, size), r.Txn)
 	}
 	out = binary.AppendUvarint(out, uint64(proto.Size(r)))
 	out, err := proto.MarshalOptions{Deterministic: true, UseCachedSize: true}.MarshalAppend(out, r)

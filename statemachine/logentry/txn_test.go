@@ -39,9 +39,31 @@ func kubernetesWrites(t testing.TB) (all [][]byte) {
 	return all
 }
 
-// readsAsTheLibrary fails if decodeUpdate accepts data, and package proto decodes it differently.
+// mixedTxn has each kind of operation, and nested transactions in both branches.
+func mixedTxn() *pb.InternalRaftRequest {
+	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{}}}
+	return &pb.InternalRaftRequest{Txn: &pb.TxnRequest{
+		Compare: []*pb.Compare{
+			{Key: []byte("k"), RangeEnd: []byte("l"), TargetUnion: &pb.Compare_Version{}},
+			{TargetUnion: &pb.Compare_Value{}}, {},
+		},
+		Success: ops{putOp("a"), txnOp(ops{txnOp(nil, nil), putOp("b")}, ops{putOp("c")})},
+		Failure: ops{get, deleteOp("a", "b"), txnOp(nil, ops{deleteOp("d", "")})},
+	}}
+}
+
+// sampleTxns are the inputs that the tests damage.
+func sampleTxns(t testing.TB) [][]byte {
+	mixed, err := proto.Marshal(mixedTxn())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(kubernetesWrites(t), mixed)
+}
+
+// readsAsTheLibrary fails if decodeTxnRequest accepts data, and package proto disagrees.
 func readsAsTheLibrary(t *testing.T, data []byte) {
-	got := decodeUpdate(data)
+	got := decodeTxnRequest(data)
 	want := &pb.InternalRaftRequest{}
 	if err := proto.Unmarshal(data, want); got != nil && (err != nil || !proto.Equal(got, want)) {
 		t.Fatalf("%x is read as %v, and by the library as %v (%v)", data, got, want, err)
@@ -72,24 +94,28 @@ func writesAsTheLibrary(t *testing.T, r *pb.InternalRaftRequest) {
 }
 
 // No field gets lost, also none that a later version of the API adds to these messages.
-func TestUpdate_IsWrittenWithEachField(t *testing.T) {
+func TestTxn_IsWrittenWithEachField(t *testing.T) {
 	parts := func(r *pb.InternalRaftRequest) []proto.Message {
-		return []proto.Message{r.Txn, r.Txn.Compare[0], r.Txn.Success[0].GetRequestPut(),
-			r.Txn.Failure[0].GetRequestRange()}
+		return []proto.Message{
+			r.Txn, r.Txn.Compare[0], r.Txn.Success[0], r.Txn.Success[0].GetRequestPut(),
+			r.Txn.Failure[0].GetRequestRange(), r.Txn.Failure[1].GetRequestDeleteRange(),
+			r.Txn.Success[1].GetRequestTxn(),
+		}
 	}
-	plain := decodeUpdate(kubernetesWrites(t)[1])
-	if _, byHand := asUpdate(plain); !byHand {
-		t.Error("an update is left to the library")
-	}
-	for i, part := range parts(plain) {
+	for i, part := range parts(mixedTxn()) {
+		unknown := mixedTxn()
+		parts(unknown)[i].ProtoReflect().SetUnknown([]byte{15 << 3, 1})
+		writesAsTheLibrary(t, unknown)
 		fields := part.ProtoReflect().Descriptor().Fields()
 		for n := range fields.Len() {
-			r := proto.CloneOf(plain)
+			r := mixedTxn()
 			field := fields.Get(n)
 			m := parts(r)[i].ProtoReflect()
 			switch field.Kind() {
 			case protoreflect.MessageKind:
-				m.Mutable(field).List().AppendMutable()
+				if value := m.Mutable(field); field.IsList() {
+					value.List().AppendMutable()
+				}
 			case protoreflect.BoolKind:
 				m.Set(field, protoreflect.ValueOfBool(true))
 			case protoreflect.EnumKind:
@@ -100,13 +126,27 @@ func TestUpdate_IsWrittenWithEachField(t *testing.T) {
 				m.Set(field, protoreflect.ValueOfInt64(-1))
 			}
 			writesAsTheLibrary(t, r)
+			data, _ := proto.Marshal(r)
+			readsAsTheLibrary(t, data)
+			_, encoded := new(txnEncoder).measure(r)
+			if !field.IsList() && (!encoded || decodeTxnRequest(data) == nil) {
+				t.Errorf("%s is left to the library", field.FullName())
+			}
 		}
 	}
 }
 
-func TestDecodeUpdate_WithAnyByteChanged(t *testing.T) {
+func TestDecodeTxn_AllocatesOnceForAKubernetesWrite(t *testing.T) {
 	for _, data := range kubernetesWrites(t) {
-		if decodeUpdate(data) == nil {
+		if allocs := testing.AllocsPerRun(10, func() { decodeTxnRequest(data) }); allocs > 1 {
+			t.Errorf("%v allocations", allocs)
+		}
+	}
+}
+
+func TestDecodeTxn_WithAnyByteChanged(t *testing.T) {
+	for _, data := range sampleTxns(t) {
+		if decodeTxnRequest(data) == nil {
 			t.Errorf("%x is left to the library", data)
 		}
 		for at := range data {
@@ -120,8 +160,8 @@ func TestDecodeUpdate_WithAnyByteChanged(t *testing.T) {
 	}
 }
 
-func FuzzDecodeUpdate(f *testing.F) {
-	for _, data := range kubernetesWrites(f) {
+func FuzzDecodeTxn(f *testing.F) {
+	for _, data := range sampleTxns(f) {
 		f.Add(data)
 	}
 	f.Fuzz(readsAsTheLibrary)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/api/call"
+	"github.com/detcd/detcd/statemachine/logentry"
 	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/pbfield"
 )
@@ -28,68 +29,19 @@ func readerErr(r *pbfield.Reader) error {
 // decodePut decodes a PutRequest like proto.Unmarshal, but drops unknown fields. The key and value
 // refer to data.
 func decodePut(data []byte, m *pb.PutRequest) error {
-	r := pbfield.Read(data)
-	for m.Key, m.Value, m.Lease = nil, nil, 0; r.Next(); {
-		switch r.Field {
-		case pbfield.Bytes | 1:
-			m.Key = nilIfEmpty(r.Bytes)
-		case pbfield.Bytes | 2:
-			m.Value = nilIfEmpty(r.Bytes)
-		case pbfield.Int | 3:
-			m.Lease = r.Int
-		case pbfield.Int | 4:
-			m.PrevKv = r.Int != 0
-		case pbfield.Int | 5:
-			m.IgnoreValue = r.Int != 0
-		case pbfield.Int | 6:
-			m.IgnoreLease = r.Int != 0
-		}
-	}
-	return readerErr(&r)
+	return decodingErr(logentry.DecodePut(data, m))
 }
 
 // decodeRange reads a RangeRequest as decodePut reads a PutRequest.
 func decodeRange(data []byte, m *pb.RangeRequest) error {
-	r := pbfield.Read(data)
-	for m.Key, m.RangeEnd = nil, nil; r.Next(); {
-		switch r.Field {
-		case pbfield.Bytes | 1:
-			m.Key = nilIfEmpty(r.Bytes)
-		case pbfield.Bytes | 2:
-			m.RangeEnd = nilIfEmpty(r.Bytes)
-		case pbfield.Int | 3:
-			m.Limit = r.Int
-		case pbfield.Int | 4:
-			m.Revision = r.Int
-		case pbfield.Int | 5:
-			m.SortOrder = pb.RangeRequest_SortOrder(r.Int)
-		case pbfield.Int | 6:
-			m.SortTarget = pb.RangeRequest_SortTarget(r.Int)
-		case pbfield.Int | 7:
-			m.Serializable = r.Int != 0
-		case pbfield.Int | 8:
-			m.KeysOnly = r.Int != 0
-		case pbfield.Int | 9:
-			m.CountOnly = r.Int != 0
-		case pbfield.Int | 10:
-			m.MinModRevision = r.Int
-		case pbfield.Int | 11:
-			m.MaxModRevision = r.Int
-		case pbfield.Int | 12:
-			m.MinCreateRevision = r.Int
-		case pbfield.Int | 13:
-			m.MaxCreateRevision = r.Int
-		}
-	}
-	return readerErr(&r)
+	return decodingErr(logentry.DecodeRange(data, m))
 }
 
-// nilIfEmpty makes a field that is present but empty equal to an absent one.
-func nilIfEmpty(b []byte) []byte {
-	if len(b) == 0 {
-		return nil
+func decodingErr(d logentry.Decoding) error {
+	if d == logentry.Failed {
+		return errWire
 	}
-	return b
+	return nil
 }
 
 // responseHeader holds the fields of a ResponseHeader.

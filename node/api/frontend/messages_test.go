@@ -91,7 +91,7 @@ func TestCodec_ReadsTransactionsAsTheLibraryDoes(t *testing.T) {
 		}
 	})
 	// What is rare is left to the library.
-	rare := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{}}}}}
+	rare := &pb.TxnRequest{Success: []*pb.RequestOp{{}}}
 	got := &pb.TxnRequest{}
 	if err := newCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(marshal(t, rare))}, got); err != nil || !proto.Equal(got, rare) {
 		t.Errorf("got %v, error %v", got, err)

@@ -24,12 +24,17 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Print
 		message: resp,
 		simple: func(w *simpleWriter) {
 			values := valueWriter{simpleWriter: w, View: view}
-			for i, v := range versions {
-				c := Change{Then: valueOf(v)}
-				if i+1 < len(r.GetVersions()) {
-					c.Now = valueOf(r.GetVersions()[i+1])
+			decoded := func(i int) decodedValue {
+				if i == len(r.GetVersions()) {
+					return decodedValue{}
 				}
-				values.writeBlame(key, "", v, c)
+				return view.decodeValue(key, valueOf(r.GetVersions()[i]))
+			}
+			after := decoded(0)
+			for i, v := range versions {
+				before := decoded(i + 1)
+				values.writeBlame("", v, before, after)
+				after = before
 			}
 			values.writeFooter()
 		},
@@ -51,8 +56,8 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Print
 }
 
 // writeBlame writes a version's heading, with label before the author, and its diff.
-func (w *valueWriter) writeBlame(key []byte, label string, v *inspectpb.KeyVersion, c Change) {
-	before, after := w.decodeValue(key, c.Now), w.decodeValue(key, c.Then)
+func (w *valueWriter) writeBlame(label string, v *inspectpb.KeyVersion, before, after decodedValue) {
+	c := Change{Now: before.KeyValue, Then: after.KeyValue}
 	addedMark, by := "+", byline(v.GetAuthor())
 	if c.Now == nil && v.GetVersion() > 1 { // the previous version is compacted
 		addedMark = " "
@@ -65,9 +70,9 @@ func (w *valueWriter) writeBlame(key []byte, label string, v *inspectpb.KeyVersi
 
 func (w *fieldsWriter) version(v *inspectpb.KeyVersion) {
 	w.value("Change", eventType(v))
-	w.value("CreateRevision", v.GetCreateRevision())
-	w.value("ModRevision", v.GetModRevision())
-	w.value("Version", v.GetVersion())
+	w.number("CreateRevision", v.GetCreateRevision())
+	w.number("ModRevision", v.GetModRevision())
+	w.number("Version", v.GetVersion())
 	w.quoted("Value", v.GetValue())
 	w.lease("Lease", v.GetLease())
 	w.quoted("User", []byte(v.GetAuthor().GetUser()))

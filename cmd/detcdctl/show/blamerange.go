@@ -32,7 +32,9 @@ func BlameRange(history *pb.WatchResponse, first int, authors Authors, view View
 		simple: func(w *simpleWriter) {
 			values := valueWriter{simpleWriter: w, View: view}
 			for _, v := range versions {
-				values.writeBlame(v.Key, w.plain(v.Key)+"  ", v.KeyVersion, v.diff)
+				before := view.decodeValue(v.Key, v.diff.Now)
+				after := view.decodeValue(v.Key, v.diff.Then)
+				values.writeBlame(w.plain(v.Key)+"  ", v.KeyVersion, before, after)
 			}
 			values.writeFooter()
 		},

@@ -1,6 +1,7 @@
 package show
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/rogpeppe/go-internal/diff"
@@ -8,7 +9,22 @@ import (
 
 // diffHunks returns the hunks of a unified diff. Each line starts with a space, - or +. The diff is
 // anchored at unique lines, so it takes O(n log n) time, but is not always the shortest.
-func diffHunks(before, after []string) (hunks [][]string) {
+func diffHunks(before, after []string) [][]string {
+	if len(before) > 1 || len(after) > 1 || slices.Equal(before, after) {
+		return searchHunks(before, after)
+	}
+	// Most values have one line, and the search would cost more than all else that blame does.
+	var hunk []string
+	for _, line := range before {
+		hunk = append(hunk, "-"+line)
+	}
+	for _, line := range after {
+		hunk = append(hunk, "+"+line)
+	}
+	return [][]string{hunk}
+}
+
+func searchHunks(before, after []string) (hunks [][]string) {
 	for line := range strings.Lines(string(diff.Diff("", joinLines(before), "", joinLines(after)))) {
 		if strings.HasPrefix(line, "@@") {
 			hunks = append(hunks, nil)

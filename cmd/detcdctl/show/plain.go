@@ -48,6 +48,9 @@ func isUnsafe(c rune) bool {
 
 // isPrintable reports whether text has only printable characters, spaces and those in allowed.
 func isPrintable(text, allowed string) bool {
+	for len(text) > 0 && ' ' <= text[0] && text[0] <= '~' { // ASCII needs no table
+		text = text[1:]
+	}
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsPrint(c) && !strings.ContainsRune(allowed, c) })
 }
 

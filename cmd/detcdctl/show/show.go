@@ -10,6 +10,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"fmt"
 	"io"
 	"slices"
@@ -58,6 +59,7 @@ type Printer struct {
 	options Options
 	mu      sync.Mutex // held while writing
 	out     io.Writer
+	buffer  *bufio.Writer // for out; a watch prints thousands of small responses
 }
 
 // New returns a printer, or false if there is no such format.
@@ -65,7 +67,8 @@ func New(out io.Writer, o Options) (*Printer, bool) {
 	if o.Escape {
 		out = Escaped(out)
 	}
-	return &Printer{out: out, options: o}, slices.Contains(Formats, o.Format)
+	p := &Printer{out: out, options: o, buffer: bufio.NewWriterSize(out, 64<<10)}
+	return p, slices.Contains(Formats, o.Format)
 }
 
 // Format returns the name of the format.
@@ -78,11 +81,11 @@ func (p *Printer) Simple() bool { return p.options.Format == "simple" }
 func (p *Printer) Print(a Printable) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b := bufio.NewWriterSize(p.out, 64<<10) // stream, as a second copy may not fit in memory
-	if err := p.render(b, a); err != nil {
+	p.buffer.Reset(p.out)
+	if err := p.render(p.buffer, a); err != nil { // stream, as a second copy may not fit in memory
 		return err
 	}
-	return b.Flush()
+	return p.buffer.Flush()
 }
 
 // Printf writes text between responses.
@@ -110,7 +113,11 @@ func (p *Printer) render(b *bufio.Writer, a Printable) error {
 		_, err = b.Write(encoded)
 		return err
 	case p.options.Format == "json":
-		return json.NewEncoder(b).Encode(a.json(p.options.Hex))
+		// A json.Encoder writes the same bytes, but only after it has built all of them.
+		if err := jsonv2.MarshalWrite(b, a.json(p.options.Hex), json.DefaultOptionsV1()); err != nil {
+			return err
+		}
+		return b.WriteByte('\n')
 	default:
 		return ErrFormat{p.options.Format}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -111,7 +110,7 @@ func fetchVersions(ctx context.Context, c *clientv3.Client, key string, limit in
 		if all == nil {
 			all = page
 		} else {
-			all.Versions = slices.Concat(all.Versions, page.Versions)
+			all.Versions = append(all.Versions, page.Versions...)
 			all.More = page.More
 		}
 		if !page.More || limit > 0 && len(all.Versions) > limit {

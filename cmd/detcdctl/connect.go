@@ -80,6 +80,9 @@ func (a *app) configFromSpec(spec *clientv3.ConfigSpec) (*clientv3.Config, error
 	if !a.clientLogs && !a.global.debug {
 		config.Logger = zap.NewNop()
 	}
+	if a.bulk {
+		config.DialOptions = append(config.DialOptions, bulkDialOptions()...)
+	}
 	// A login that was given for TLS endpoints is not sent to a plain one of the member list.
 	inClear := func(endpoint string) bool { return !cleartext.Encrypts(config, endpoint) }
 	loginOverTLS := spec.Auth != nil && !slices.ContainsFunc(config.Endpoints, inClear)

@@ -29,6 +29,7 @@ func (a *app) get(cmd *cobra.Command, f *request.Get, args []string) error {
 	if err := a.setup(cmd, f.ValueOnly); err != nil {
 		return err
 	}
+	a.bulk = true
 	return a.callAfterSetup(func(ctx context.Context, c *clientv3.Client) (show.Printable, error) {
 		response, err := readRange(ctx, c, f.Stream, string(r.GetKey()), getOptions(r))
 		if err != nil {

@@ -52,6 +52,7 @@ type app struct {
 	global     globalFlags
 	lastConfig *clientv3.Config // of the latest connection, for diagnosing a failure
 	printer    *show.Printer    // set by setup
+	bulk       bool             // the command receives one large result: see bulkDialOptions
 }
 
 // run executes the command in args, and returns the exit code.

@@ -57,6 +57,7 @@ func (a *app) snapshotSave(cmd *cobra.Command, path string, serializable bool) e
 	if err := a.setup(cmd, false); err != nil {
 		return err
 	}
+	a.bulk = true
 	config, err := a.snapshotSource(serializable)
 	if err != nil {
 		return orFailure(err, exitInterrupted)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,8 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/mirror"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // mirrorReportInterval is how often the number of mirrored keys is printed.
@@ -153,21 +157,60 @@ func (m *mirrorer) run(ctx context.Context) error {
 func (m *mirrorer) syncBase(ctx context.Context, revision int64) error {
 	pages, errc := mirror.NewSyncer(m.source, m.flags.prefix, revision).SyncBase(ctx)
 	for page := range pages {
-		for _, kv := range page.Kvs {
-			if m.flags.rev > 1 && (kv.Lease == 0 || kv.ModRevision >= m.flags.rev) {
-				continue
-			}
+		kvs := slices.DeleteFunc(page.Kvs, func(kv *mvccpb.KeyValue) bool {
+			return m.flags.rev > 1 && (kv.Lease == 0 || kv.ModRevision >= m.flags.rev)
+		})
+		if err := m.copyKeys(ctx, kvs); err != nil {
+			return err
+		}
+	}
+	return <-errc
+}
+
+// copyKeys writes keys in transactions. A Kubernetes key gets its own: see restorer.batches.
+func (m *mirrorer) copyKeys(ctx context.Context, kvs []*mvccpb.KeyValue) error {
+	size := func(kv *mvccpb.KeyValue) int {
+		key := m.destKey(string(kv.Key))
+		if strings.HasPrefix(key, kubeDefaultPrefix) || isKubeObject(kv.Value) {
+			return maxTxnBytes
+		}
+		return len(key) + len(kv.Value)
+	}
+	for batch := range txnBatches(kvs, int(min(m.flags.maxTxnOps, math.MaxInt32)), size) {
+		puts := make([]clientv3.Op, len(batch))
+		for i, kv := range batch {
 			put, err := m.putOp(ctx, kv)
 			if err != nil {
 				return err
 			}
-			if _, err := m.dest.Do(ctx, put); err != nil {
-				return err
-			}
-			m.total.Add(1)
+			puts[i] = put
+		}
+		if err := m.commitOrSplit(ctx, puts); err != nil {
+			return err
 		}
 	}
-	return <-errc
+	return nil
+}
+
+// commitOrSplit writes puts that need not be atomic. It halves a transaction that is refused for its
+// size, as the destination's limits may be below the defaults.
+func (m *mirrorer) commitOrSplit(ctx context.Context, puts []clientv3.Op) error {
+	if len(puts) == 1 { // a transaction would add some bytes to a value that may be at the limit
+		_, err := m.dest.Do(ctx, puts[0])
+		if err == nil {
+			m.total.Add(1)
+		}
+		return err
+	}
+	err := m.commit(ctx, puts)
+	if !errors.Is(err, rpctypes.ErrTooManyOps) && !errors.Is(err, rpctypes.ErrRequestTooLarge) &&
+		status.Code(err) != codes.ResourceExhausted {
+		return err
+	}
+	if err := m.commitOrSplit(ctx, puts[:len(puts)/2]); err != nil {
+		return err
+	}
+	return m.commitOrSplit(ctx, puts[len(puts)/2:])
 }
 
 // applyEvents writes one transaction per revision, or several if it exceeds --max-txn-ops.

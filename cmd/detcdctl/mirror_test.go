@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
@@ -23,9 +25,20 @@ import (
 type txnLog struct {
 	pb.KVClient
 	txns []string
+	// Transactions of more than maxOps operations fail with refusal, unless that is nil.
+	maxOps  int
+	refusal error
+}
+
+func (l *txnLog) Put(_ context.Context, r *pb.PutRequest, _ ...grpc.CallOption) (*pb.PutResponse, error) {
+	l.txns = append(l.txns, fmt.Sprintf("%s=%s ", r.Key, r.Value))
+	return &pb.PutResponse{}, nil
 }
 
 func (l *txnLog) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
+	if l.refusal != nil && len(r.Success) > l.maxOps {
+		return nil, l.refusal
+	}
 	line := ""
 	for _, op := range r.Success {
 		if put := op.GetRequestPut(); put != nil {
@@ -62,6 +75,34 @@ func TestMirror_ATransactionForEachRevision(t *testing.T) {
 	}
 	if n := m.total.Load(); n != 5 {
 		t.Errorf("%d keys counted, want 5", n)
+	}
+}
+
+func TestMirror_CopiesInTransactions(t *testing.T) {
+	const all, halves = "a=1 b=1 c=1 d=1 |e=1 ", "a=1 b=1 |c=1 d=1 |e=1 "
+	for _, c := range []struct {
+		keys    string
+		refusal error
+		want    string
+	}{
+		{"a b c d e", nil, all},
+		{"a b c d e", rpctypes.ErrGRPCTooManyOps, halves},
+		{"a b c d e", rpctypes.ErrGRPCRequestTooLarge, halves},
+		{"a b c d e", status.Error(codes.ResourceExhausted, "larger than max"), halves},
+		{"a b c d e", rpctypes.ErrGRPCPermissionDenied, ""},
+		{"/a /registry/a /registry/b a b", nil, "/a=1 |/registry/a=1 |/registry/b=1 |a=1 b=1 "},
+	} {
+		log := &txnLog{maxOps: 2, refusal: c.refusal}
+		m := &mirrorer{flags: &mirrorFlags{maxTxnOps: 4}, dest: clientv3.NewKVFromKVClient(log, nil)}
+		var kvs []*mvccpb.KeyValue
+		for key := range strings.FieldsSeq(c.keys) {
+			kvs = append(kvs, &mvccpb.KeyValue{Key: []byte(key), Value: []byte("1")})
+		}
+		err := m.copyKeys(t.Context(), kvs)
+		got := strings.Join(log.txns, "|")
+		if got != c.want || (err != nil) != (c.want == "") || err == nil && m.total.Load() != 5 {
+			t.Errorf("%+v: wrote %q, counted %d, %v", c, got, m.total.Load(), err)
+		}
 	}
 }
 

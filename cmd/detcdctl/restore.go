@@ -371,36 +371,24 @@ func (r *restorer) isLeaseLive(lease int64) (bool, error) {
 	return r.liveLeases[lease], nil
 }
 
-// maxTxnBytes keeps a transaction below the server's default request limit of 1.5 MiB.
-// opOverheadBytes bounds an operation's size without keys and values.
-const (
-	maxTxnBytes     = 1 << 20
-	opOverheadBytes = 100
-)
-
 // batches yields the changes of each transaction. An oversized change gets its own. So does each
 // Kubernetes key: Kubernetes assumes one event per revision, so a watch interrupted within a
 // revision would resume after it and miss the rest.
 func (r *restorer) batches() iter.Seq[[]show.Change] {
 	return func(yield func([]show.Change) bool) {
-		var batch, objects []show.Change
-		size := 0
+		var others, objects []show.Change
 		for _, c := range r.plan.Changes {
 			if isKubeChange(c) {
 				objects = append(objects, c)
-				continue
+			} else {
+				others = append(others, c)
 			}
-			bytes := 3*len(c.Key()) + len(c.Then.GetValue()) + opOverheadBytes
-			if len(batch) > 0 && (len(batch) == r.maxTxnOps || size+bytes > maxTxnBytes) {
-				if !yield(batch) {
-					return
-				}
-				batch, size = nil, 0
-			}
-			batch, size = append(batch, c), size+bytes
 		}
-		if len(batch) > 0 && !yield(batch) {
-			return
+		size := func(c show.Change) int { return 3*len(c.Key()) + len(c.Then.GetValue()) }
+		for batch := range txnBatches(others, r.maxTxnOps, size) {
+			if !yield(batch) {
+				return
+			}
 		}
 		slices.SortStableFunc(objects, compareOwnersFirst)
 		slices.Chunk(objects, 1)(yield)

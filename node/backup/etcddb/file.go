@@ -9,6 +9,9 @@ import (
 	"hash/fnv"
 	"io"
 	"math/bits"
+	"slices"
+
+	"github.com/detcd/detcd/internal/mark"
 )
 
 // ErrDamaged is wrapped by errors about a corrupt file. Their messages give the location.
@@ -175,6 +178,8 @@ type walker struct {
 	lastOnly bool
 	// from skips the pages that end before this key.
 	from []byte
+	// free has the buffers of pages that have been visited.
+	free [][]byte
 }
 
 func (f *File) newWalker() *walker { return &walker{File: f, seen: make([]uint64, f.pageCount/64+1)} }
@@ -199,12 +204,16 @@ func (w *walker) readPage(id uint64) (page []byte, err error) {
 	if id < freelistPageID || id >= w.pageCount {
 		return nil, fmt.Errorf("%w: there is no page %d", ErrDamaged, id)
 	}
-	header := make([]byte, pageHeaderBytes)
-	if _, err := w.in.ReadAt(header, int64(id)*w.pageSize); err != nil {
-		return nil, fmt.Errorf("read page %d of the database file: %w", id, err)
+	if last := len(w.free) - 1; last >= 0 {
+		page = w.free[last]
+		w.free = w.free[:last]
 	}
-	overflow := uint64(binary.LittleEndian.Uint32(header[12:]))
-	if got := binary.LittleEndian.Uint64(header); got != id || overflow >= w.pageCount-id {
+	page, err = w.appendPages(page, id, 1)
+	if err != nil {
+		return nil, err
+	}
+	overflow := uint64(binary.LittleEndian.Uint32(page[12:]))
+	if got := binary.LittleEndian.Uint64(page); got != id || overflow >= w.pageCount-id {
 		return nil, loc.errorf("invalid page header: ID %d, overflow %d", got, overflow)
 	}
 	for i := id; i <= id+overflow; i++ {
@@ -213,11 +222,20 @@ func (w *walker) readPage(id uint64) (page []byte, err error) {
 		}
 		w.seen[i/64] |= 1 << (i % 64)
 	}
-	page = make([]byte, int64(overflow+1)*w.pageSize)
-	if _, err := w.in.ReadAt(page, int64(id)*w.pageSize); err != nil {
+	if overflow == 0 {
+		return page, nil
+	}
+	return w.appendPages(page, id+1, overflow)
+}
+
+// appendPages appends count pages of the file, from the one with the given id on.
+func (w *walker) appendPages(b []byte, id, count uint64) ([]byte, error) {
+	start, size := len(b), int(int64(count)*w.pageSize)
+	b = slices.Grow(b, size)[:start+size]
+	if _, err := w.in.ReadAt(b[start:], int64(id)*w.pageSize); err != nil {
 		return nil, fmt.Errorf("read page %d of the database file: %w", id, err)
 	}
-	return page, nil
+	return b, nil
 }
 
 // visit visits all elements below a page.
@@ -226,6 +244,7 @@ func (w *walker) visit(id uint64, depth int, order *keyOrder, f elementFunc) err
 	if err != nil {
 		return err
 	}
+	defer func() { w.free = append(w.free, mark.Recycle(page)) }()
 	loc := location{id, w.pageSize}
 	kind, count := binary.LittleEndian.Uint16(page[8:]), int(binary.LittleEndian.Uint16(page[10:]))
 	switch {

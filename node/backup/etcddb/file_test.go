@@ -120,3 +120,34 @@ func FuzzFile(f *testing.F) {
 	f.Add(save(f, s.Publish(), 4096))
 	f.Fuzz(func(_ *testing.T, file []byte) { _, _ = parse(file) }) // it must not panic
 }
+
+// countedReads counts the reads of a file.
+type countedReads struct {
+	*bytes.Reader
+	reads int
+}
+
+func (r *countedReads) ReadAt(b []byte, offset int64) (int, error) {
+	r.reads++
+	return r.Reader.ReadAt(b, offset)
+}
+
+func TestFile_ReadsEachPageOnceIntoAReusedBuffer(t *testing.T) {
+	s := newStore(t, 5)
+	for i := range 5000 {
+		s.put(fmt.Sprint("k", i), make([]byte, 200))
+	}
+	file := save(t, s.Publish(), 4096)
+	in := &countedReads{Reader: bytes.NewReader(file)}
+	f, err := etcddb.Open(in, int64(len(file)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	allocations := testing.AllocsPerRun(1, func() {
+		in.reads = 0
+		err = f.Rows("key", func(_, _ []byte) error { return nil })
+	})
+	if pages := len(file) / 4096; err != nil || in.reads > pages || allocations > 30 {
+		t.Errorf("%d pages take %d reads and %v allocations: %v", pages, in.reads, allocations, err)
+	}
+}

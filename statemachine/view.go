@@ -203,6 +203,19 @@ func (v *View) LeaseKeys(id int64) (keys [][]byte) {
 	return keys
 }
 
+// LeaseKeysFit reports whether a lease has at most maxKeys keys, of at most maxBytes in all. It
+// visits no more than that.
+func (v *View) LeaseKeysFit(id int64, maxKeys, maxBytes int) bool {
+	v.leaseKeys.Ascend(leaseKey{lease: id}, func(k leaseKey) bool {
+		if k.lease == id {
+			maxKeys--
+			maxBytes -= len(k.key)
+		}
+		return k.lease == id && min(maxKeys, maxBytes) >= 0
+	})
+	return min(maxKeys, maxBytes) >= 0
+}
+
 // Auth returns whether authentication is enabled, and the auth revision, which starts at 1.
 func (v *View) Auth() (enabled bool, revision uint64) { return v.auth.enabled, v.auth.revision }
 

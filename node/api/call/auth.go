@@ -20,9 +20,10 @@ import (
 
 // AuthStatus reports whether authentication is enabled (Auth.AuthStatus). It needs no permission.
 var AuthStatus = Unary[*pb.AuthStatusRequest, *pb.AuthStatusResponse]{
-	Method: pb.Auth_AuthStatus_FullMethodName,
-	scope:  statusScope[*pb.AuthStatusRequest],
-	Begin:  beginLinearized[*pb.AuthStatusRequest],
+	Method:  pb.Auth_AuthStatus_FullMethodName,
+	scope:   statusScope[*pb.AuthStatusRequest],
+	Begin:   beginLinearized[*pb.AuthStatusRequest],
+	IsBrief: alwaysBrief[*pb.AuthStatusRequest],
 	Finish: func(_ *pb.AuthStatusRequest, o Outcome) (*pb.AuthStatusResponse, error) {
 		on, revision := o.View.Auth()
 		return &pb.AuthStatusResponse{Header: viewHeader(o), Enabled: on, AuthRevision: revision}, nil

@@ -113,8 +113,12 @@ type Unary[Req, Resp any] struct {
 	Begin func(l Limits, r Req) (Step, error)
 	// EstimateCost estimates the request's cost: the bytes that it reads from v. That decides its
 	// Effort. It must be cheap. 0 means a few bytes in memory, which is Inline. If EstimateCost is
-	// nil, a read's effort is Offloaded.
+	// nil, a read's effort is Offloaded, unless it IsBrief.
 	EstimateCost func(r Req, v *statemachine.View) int64
+	// IsBrief replaces EstimateCost in a read that never loads a value. It reports whether the
+	// response is small, which makes the read Inline: a goroutine and a socket write of its own
+	// would cost more than the read itself.
+	IsBrief func(r Req, v *statemachine.View) bool
 	// Authorize authorizes the call by the view that it reads. If nil, the call is authorized on
 	// apply, or needs no permission.
 	Authorize func(a statemachine.Access, r Req) error

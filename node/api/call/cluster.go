@@ -26,6 +26,7 @@ var Status = Unary[*pb.StatusRequest, *pb.StatusResponse]{
 	HasPriority:      alwaysPriority[*pb.StatusRequest],
 	ServedByLearners: func(*pb.StatusRequest) bool { return true },
 	Begin:            func(Limits, *pb.StatusRequest) (Step, error) { return Step{Need: Need{Kind: Work}}, nil },
+	IsBrief:          alwaysBrief[*pb.StatusRequest],
 	Authorize:        requireUser[*pb.StatusRequest],
 	Finish: func(_ *pb.StatusRequest, o Outcome) (*pb.StatusResponse, error) {
 		s := o.Status

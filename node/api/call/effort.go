@@ -52,13 +52,19 @@ func (p *Pending[Req, Resp]) workNeed() Need {
 
 // estimateEffort classifies the request by the view that it will read, or else the newest.
 func (p *Pending[Req, Resp]) estimateEffort() Effort {
-	if p.method.EstimateCost == nil {
+	if p.method.EstimateCost == nil && p.method.IsBrief == nil {
 		return Offloaded
 	}
 	v := p.outcome.View
 	if v == nil {
 		v = p.member.AcquireView()
 		defer v.Release()
+	}
+	if p.method.IsBrief != nil {
+		if p.method.IsBrief(p.request, v) {
+			return Inline
+		}
+		return Offloaded
 	}
 	switch bytes := p.method.EstimateCost(p.request, v); {
 	case bytes >= cmp.Or(p.admitter.Limits.LongWorkBytes, defaultLongWorkBytes):
@@ -68,6 +74,8 @@ func (p *Pending[Req, Resp]) estimateEffort() Effort {
 	}
 	return Inline
 }
+
+func alwaysBrief[Req any](Req, *statemachine.View) bool { return true }
 
 func estimateRange(r *pb.RangeRequest, v *statemachine.View) int64 {
 	if len(r.GetRangeEnd()) == 0 && !v.InFileAt(r.GetKey(), r.GetRevision()) {

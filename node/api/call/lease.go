@@ -11,7 +11,6 @@ import (
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/lease"
 	"github.com/detcd/detcd/statemachine"
-	"github.com/detcd/detcd/statemachine/logentry"
 )
 
 // MinLeaseTTL returns the minimum lease TTL in seconds. As in etcd, it is 1.5 election timeouts,
@@ -64,6 +63,9 @@ var LeaseKeepAlive = Unary[*pb.LeaseKeepAliveRequest, *pb.LeaseKeepAliveResponse
 	},
 }
 
+// Bounds of the keys that LeaseTimeToLive lists as Inline work.
+const maxBriefKeys, maxBriefKeyBytes = 16, 4 << 10
+
 var markExpiredBeforeKeys = mark.Rare("a lease is revoked before TimeToLive reads its keys")
 
 // LeaseTimeToLive returns a lease's remaining TTL and attached keys (Lease.LeaseTimeToLive). The
@@ -72,6 +74,9 @@ var LeaseTimeToLive = Unary[*pb.LeaseTimeToLiveRequest, *pb.LeaseTimeToLiveRespo
 	Method: pb.Lease_LeaseTimeToLive_FullMethodName,
 	Begin: func(_ Limits, r *pb.LeaseTimeToLiveRequest) (Step, error) {
 		return Step{Need: Need{Kind: TimeToLive, Lease: r.GetID()}, View: r.GetKeys()}, nil
+	},
+	IsBrief: func(r *pb.LeaseTimeToLiveRequest, v *statemachine.View) bool {
+		return v.LeaseKeysFit(r.GetID(), maxBriefKeys, maxBriefKeyBytes)
 	},
 	Authorize: func(a statemachine.Access, r *pb.LeaseTimeToLiveRequest) error {
 		if r.GetKeys() {
@@ -109,23 +114,42 @@ var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 	},
 	Authorize: func(a statemachine.Access, _ *pb.LeaseLeasesRequest) error { return a.SeeLeases() },
 	Finish: func(_ *pb.LeaseLeasesRequest, o Outcome) (*pb.LeaseLeasesResponse, error) {
-		resp := &pb.LeaseLeasesResponse{Header: newHeader(o.Status, o.View.Revision())}
-		resp.Leases = make([]*pb.LeaseStatus, 0, o.View.LeaseCount())
-		slices.SortFunc(o.LeaseEnds, func(a, b lease.Deadline) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
-		listed := make(map[int64]bool, len(o.LeaseEnds))
-		addOnce := func(l logentry.Lease) bool {
-			if !listed[l.ID] {
-				listed[l.ID] = true
-				resp.Leases = append(resp.Leases, &pb.LeaseStatus{ID: l.ID})
-			}
-			return true
-		}
-		for _, e := range o.LeaseEnds {
-			if l, ok := o.View.Lease(e.ID); ok { // otherwise it is newer than the view
-				addOnce(l)
-			}
-		}
-		o.View.Leases(addOnce)
-		return resp, nil
+		return &pb.LeaseLeasesResponse{
+			Header: newHeader(o.Status, o.View.Revision()), Leases: listLeases(o.View, o.LeaseEnds),
+		}, nil
 	},
+}
+
+// listLeases returns the leases of v: those with a deadline in its order, and then the others.
+func listLeases(v *statemachine.View, deadlines []lease.Deadline) []*pb.LeaseStatus {
+	deadlines = slices.DeleteFunc(deadlines, func(d lease.Deadline) bool {
+		_, exists := v.Lease(d.ID)
+		return !exists // it is newer than the view
+	})
+	slices.SortFunc(deadlines, func(a, b lease.Deadline) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID))
+	})
+	slab := make([]pb.LeaseStatus, v.LeaseCount())
+	list := make([]*pb.LeaseStatus, 0, len(slab))
+	add := func(id int64) {
+		status := &slab[len(list)]
+		status.ID = id
+		list = append(list, status)
+	}
+	for _, d := range deadlines {
+		add(d.ID)
+	}
+	if len(list) == len(slab) {
+		return list
+	}
+	listed := make(map[int64]bool, len(deadlines))
+	for _, d := range deadlines {
+		listed[d.ID] = true
+	}
+	for l := range v.Leases {
+		if !listed[l.ID] {
+			add(l.ID)
+		}
+	}
+	return list
 }

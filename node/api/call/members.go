@@ -16,6 +16,7 @@ var MemberList = Unary[*pb.MemberListRequest, *pb.MemberListResponse]{
 	Method:      pb.Cluster_MemberList_FullMethodName,
 	HasPriority: alwaysPriority[*pb.MemberListRequest],
 	scope:       statusScope[*pb.MemberListRequest],
+	IsBrief:     alwaysBrief[*pb.MemberListRequest],
 	Begin: func(_ Limits, r *pb.MemberListRequest) (Step, error) {
 		return Step{Need: Need{Kind: readKind(!r.GetLinearizable())}}, nil
 	},

@@ -47,6 +47,23 @@ func (l *LeaderChange) Response(member Local) (*v3electionpb.LeaderResponse, err
 	return l.ReservedResponse(member, nil, 0)
 }
 
+// Effort returns the effort of Response. A change may go to thousands of observers, whose responses
+// share socket writes only if they are Inline.
+func (l *LeaderChange) Effort(member Local) Effort {
+	v := member.AcquireView()
+	defer v.Release()
+	if estimateRange(l.request(v), v) > 0 {
+		return Offloaded
+	}
+	return Inline
+}
+
+// request returns the read of the leader's key.
+func (l *LeaderChange) request(v *statemachine.View) *pb.RangeRequest {
+	revision := max(l.Header.GetRevision(), v.CompactRevision())
+	return &pb.RangeRequest{Key: l.key.GetKey(), Revision: revision}
+}
+
 // ReservedResponse is like Response, but first reserves the memory from r, unless that is nil.
 // copies is Caller.Copies. It can be retried after ErrMemoryWait.
 func (l *LeaderChange) ReservedResponse(
@@ -54,8 +71,7 @@ func (l *LeaderChange) ReservedResponse(
 ) (*v3electionpb.LeaderResponse, error) {
 	v := member.AcquireView()
 	defer v.Release()
-	revision := max(l.Header.GetRevision(), v.CompactRevision())
-	result, err := v.Range(&pb.RangeRequest{Key: l.key.GetKey(), Revision: revision})
+	result, err := v.Range(l.request(v))
 	if err != nil || result.Len() == 0 {
 		return nil, err
 	}

@@ -145,17 +145,21 @@ var Observe = &Method{Path: v3electionpb.Election_Observe_FullMethodName, allocJ
 // dropped, as the current leader matters most.
 const maxBufferedChanges = 1000
 
+// An observeJob has one wait for its member, which lasts as long as the stream. Changes arrive
+// beside it, as a new wait after each would cost a turn for each observer.
 type observeJob struct {
 	loopCall[v3electionpb.LeaderRequest, *v3electionpb.LeaderRequest]
-	// The event loop writes these before the wait ends. deliveredErr ends the stream.
-	delivered    []*call.LeaderChange
-	deliveredErr error
+	// buffered has the changes that the call has not taken yet. The host's lock guards it.
+	buffered []*call.LeaderChange
+	// delivered has those that it has taken, and not sent yet.
+	delivered []*call.LeaderChange
 	// sent is set if the last step sent a response, or skipped one.
 	sent bool
-	// These belong to the event loop. waiter, unless nil, ends the call's wait.
-	buffered []*call.LeaderChange
-	endErr   error
-	waiter   func()
+	// observeErr is written by the event loop, before the wait ends.
+	observeErr error
+	// ended is set once the wait has ended. endErr then ends the stream, after the last change.
+	ended  bool
+	endErr error
 }
 
 func (o *observeJob) step(c *Call) (stepResult, error) {
@@ -172,28 +176,53 @@ func (o *observeJob) step(c *Call) (stepResult, error) {
 		o.sent = false
 		c.memory.response.Release()
 	}
-	if !o.wait.pending() && len(o.delivered) > 0 {
+	if len(o.delivered) == 0 {
+		o.awaitEnd(c) // first, so that no change before the end is missed
+		c.runtime.Host.Lock()
+		o.delivered = o.buffered
+		o.buffered = nil
+		c.runtime.Host.Unlock()
+	}
+	switch {
+	case len(o.delivered) > 0:
 		return o.sendNext(c)
+	case o.ended:
+		return stepDone, o.endErr
 	}
-	if !o.wait.pending() && o.deliveredErr != nil {
-		return stepDone, o.deliveredErr
+	return stepPause, nil
+}
+
+// awaitEnd starts the observation, unless that was done, and checks whether it has ended.
+func (o *observeJob) awaitEnd(c *Call) {
+	if o.ended {
+		return
 	}
-	result, ok := o.wait.await(c, call.Need{Kind: call.OnEventLoop, Begin: func(m call.Replica, done func()) {
-		o.waiter = done
-		if o.cancel == nil && !o.finished {
-			o.cancel = call.Observe(c.runtime.Admitter, m, c.caller, o.request, o.onChange, o.onEnd)
+	begin := func(m call.Replica, done func()) {
+		if o.finished { // aborted before it started
+			done()
+			return
 		}
-		o.deliver()
-	}})
-	if !ok {
-		return stepPause, nil
+		onChange := func(change *call.LeaderChange) { o.onChange(c, change) }
+		o.cancel = call.Observe(c.runtime.Admitter, m, c.caller, o.request, onChange, func(err error) {
+			o.observeErr = err
+			o.finished = true
+			done()
+		})
 	}
-	return stepContinue, result.Err
+	result, ok := o.wait.await(c, call.Need{Kind: call.OnEventLoop, Begin: begin})
+	if !ok {
+		return
+	}
+	o.ended = true
+	o.endErr = result.Err
+	if result.Err == nil {
+		o.endErr = o.observeErr
+	}
 }
 
 // sendNext sends the oldest change. Its value may be on the disk.
 func (o *observeJob) sendNext(c *Call) (stepResult, error) {
-	if c.memory.response.Waits() || !c.tryStart(call.Offloaded) {
+	if c.memory.response.Waits() || !c.tryStart(o.delivered[0].Effort(c.runtime.Member)) {
 		return stepPause, nil
 	}
 	var reserver call.Reserver
@@ -212,29 +241,15 @@ func (o *observeJob) sendNext(c *Call) (stepResult, error) {
 	return c.send(resp, stepContinue)
 }
 
-func (o *observeJob) onChange(change *call.LeaderChange) {
+// onChange is called on the event loop.
+func (o *observeJob) onChange(c *Call, change *call.LeaderChange) {
+	c.runtime.Host.Lock()
 	if len(o.buffered) == maxBufferedChanges {
 		o.buffered = slices.Delete(o.buffered, 0, 1)
 	}
 	o.buffered = append(o.buffered, change)
-	o.deliver()
-}
-
-func (o *observeJob) onEnd(err error) {
-	o.endErr = err
-	o.finished = true
-	o.deliver()
-}
-
-// deliver passes the buffered changes or the final error to the call, if it is waiting.
-func (o *observeJob) deliver() {
-	if done := o.waiter; done != nil && (len(o.buffered) > 0 || o.finished) {
-		o.delivered = o.buffered
-		o.deliveredErr = o.endErr
-		o.buffered = nil
-		o.waiter = nil
-		done()
-	}
+	c.runtime.Host.Unlock()
+	c.Wake()
 }
 
 func (o *observeJob) interruptError(_ *Call, cause error) error {

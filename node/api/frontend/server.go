@@ -100,6 +100,9 @@ func NewServer(c ServerConfig) *Server {
 			return progress + c.Jitter(progress/10)
 		},
 	})}
+	if c.NewPool != nil {
+		s.RenewalPool = c.NewPool()
+	}
 	for _, m := range Methods {
 		s.handlers = append(s.handlers, *m.handler)
 		if c.NewPool != nil {

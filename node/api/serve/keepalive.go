@@ -5,7 +5,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/api/call"
 )
 
@@ -17,13 +16,11 @@ var KeepAlive = &Method{Path: call.KeepAliveStream.Method, allocJob: func() job 
 // the client.
 const MaxPendingRenewals = 1024
 
-// maxFreeRenewals is how many finished renewals a stream keeps for reuse.
-var maxFreeRenewals = mark.NewThreshold("serve.maxFreeRenewals", 1, 16)
-
 type keepAliveJob struct {
 	streamBase
 	queue []*renewal // in request order
-	free  []*renewal // for reuse
+	// request receives the next request, so that an idle stream holds no renewal.
+	request pb.LeaseKeepAliveRequest
 	// recvDone is set when no more requests will come. recvErr is the cause, or nil for io.EOF.
 	recvDone bool
 	recvErr  error
@@ -36,6 +33,15 @@ type renewal struct {
 	wait    memberWait
 }
 
+func newRenewal(pool Pool) *renewal {
+	if pool != nil {
+		if r, ok := pool.Get().(*renewal); ok {
+			return r
+		}
+	}
+	return new(renewal)
+}
+
 func (k *keepAliveJob) step(c *Call) (stepResult, error) {
 	if err := k.open(c, &call.KeepAliveStream); err != nil {
 		return stepDone, err
@@ -45,9 +51,9 @@ func (k *keepAliveJob) step(c *Call) (stepResult, error) {
 		k.queue[0], k.queue = nil, k.queue[1:]
 		resp, _, err := r.pending.Response()
 		r.pending.Release()
-		if len(k.free) < maxFreeRenewals.Get() {
+		if pool := c.runtime.RenewalPool; pool != nil {
 			*r = renewal{}
-			k.free = append(k.free, r)
+			pool.Put(r)
 		}
 		if err != nil {
 			return stepDone, err
@@ -64,11 +70,8 @@ func (k *keepAliveJob) step(c *Call) (stepResult, error) {
 }
 
 func (k *keepAliveJob) receive(c *Call) stepResult {
-	if len(k.free) == 0 {
-		k.free = append(k.free, new(renewal))
-	}
-	r := k.free[len(k.free)-1]
-	received, err := c.link.Receive(&r.request)
+	k.request.Reset()
+	received, err := c.link.Receive(&k.request)
 	switch {
 	case err == io.EOF:
 		k.recvDone = true
@@ -79,8 +82,9 @@ func (k *keepAliveJob) receive(c *Call) stepResult {
 		return stepPause
 	default:
 		c.memory.releaseDecoded()
+		r := newRenewal(c.runtime.RenewalPool)
+		r.request.ID = k.request.GetID()
 		k.queue = append(k.queue, r)
-		k.free = k.free[:len(k.free)-1]
 		r.pending.Begin(c.runtime.Admitter, c.runtime.Member, c.caller, &call.LeaseKeepAlive, &r.request)
 		r.advance(c)
 	}

@@ -30,6 +30,9 @@ type Config struct {
 	ProgressInterval func() time.Duration
 	// LargePinned is how long a large revision is protected from compaction while it is sent.
 	LargePinned time.Duration
+	// RenewalPool, unless nil, keeps finished lease renewals for reuse. Each takes over a kilobyte,
+	// and a client with many leases sends hundreds at once.
+	RenewalPool Pool
 	// WatchHandled and WatchStepped, unless nil, are called after a watch stream's request and
 	// step. The simulator's checks use them.
 	WatchHandled func(*watch.Stream, *pb.WatchRequest)

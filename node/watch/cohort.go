@@ -28,7 +28,8 @@ type topic struct {
 	behind       []*cohort                // unsynced cohorts
 	slot         int                      // index in Stream.topics
 	removed      bool                     // it has no watchers left
-	// markedRev is interest.markedRev at the start of a step with pending progress.
+	// markedRev is watchedRange.markedRev at the start of a step with pending progress, unless
+	// progress.markedRev replaces it.
 	markedRev int64
 
 	nextReady *topic // in Stream.ready
@@ -83,6 +84,15 @@ func (c *cohort) matches(e mvcc.Event) bool {
 		return deletes
 	}
 	return puts
+}
+
+// scannedRev returns the revision up to which the cohort has no unsent events. markedRev is that of
+// its topic, from before the marks were taken.
+func (c *cohort) scannedRev(markedRev int64) int64 {
+	if c.live && !c.queued {
+		return max(c.next-1, markedRev)
+	}
+	return c.next - 1
 }
 
 // moveTo advances the cursor of a running cohort.

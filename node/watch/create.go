@@ -63,6 +63,7 @@ func (s *Stream) create(r *pb.WatchCreateRequest) {
 	}
 	w.sentUpTo = w.next - 1
 	markWatchFuture.HitIf(w.next > head+1)
+	s.progress.maxStart = max(s.progress.maxStart, w.next)
 	s.watchers[id] = w
 	s.addToCohort(w, s.topicFor(sp, head, auth), eventOptionsOf(r), head)
 	if s.options.Authorize != nil {
@@ -143,6 +144,7 @@ func (s *Stream) topicFor(sp span, head int64, auth authState) *topic {
 	}
 	s.bySpan[sp] = t
 	s.topics = append(s.topics, t)
+	s.progress.allAttached = false
 	s.port.Attach(t.watchedRange, head+1)
 	return t
 }

@@ -1,8 +1,6 @@
 package watch
 
 import (
-	"math"
-
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -18,6 +16,13 @@ type progress struct {
 	// awaitsRegistry is set if a cohort could not scan up to the head in this step; see
 	// scheduleToHead.
 	awaitsRegistry bool
+	// allAttached is set if every topic is known to be attached. The topics then share markedRev,
+	// the registry's at the start of the step, so a progress request need not visit them. Otherwise
+	// markedRev is 0.
+	allAttached bool
+	markedRev   int64
+	// maxStart is the highest start revision of any watcher so far.
+	maxStart int64
 }
 
 func (p *progress) pending() bool { return p.requested > 0 || p.due > 0 }
@@ -58,13 +63,20 @@ func (s *Stream) forEachCohort(f func(*cohort)) {
 	}
 }
 
-// loadMarkedRevs records each topic's markedRev. It must run before the marks are taken.
+// loadMarkedRevs records the topics' markedRev. It must run before the marks are taken.
 func (p *progress) loadMarkedRevs(topics []*topic) {
-	if !p.pending() {
+	p.markedRev = 0
+	if !p.pending() || len(topics) == 0 {
 		return
 	}
+	if p.allAttached {
+		p.markedRev = topics[0].watchedRange.markedRev()
+		return
+	}
+	p.allAttached = true
 	for _, t := range topics {
 		t.markedRev = t.watchedRange.markedRev()
+		p.allAttached = p.allAttached && t.markedRev > 0
 	}
 }
 
@@ -72,6 +84,9 @@ func (p *progress) loadMarkedRevs(topics []*topic) {
 // has finished its current work.
 func (s *Stream) scheduleForProgress(v *statemachine.View) {
 	s.progress.awaitsRegistry = false
+	if s.progress.due == 0 && s.progress.markedRev >= v.Revision() {
+		return // every event has its mark, so the idle cohorts have nothing to scan
+	}
 	for _, t := range s.topics {
 		for _, c := range t.live {
 			if c != nil && !c.queued {
@@ -89,7 +104,7 @@ var markProgressAwaitsRegistry = mark.Staged(
 // they matched. It decides that in the current turn, or in the one that attaches the topic, and a
 // later step finds the mark.
 func (s *Stream) scheduleToHead(c *cohort, v *statemachine.View) {
-	head, first := v.Revision(), max(c.next, c.topic.markedRev+1)
+	head, first := v.Revision(), max(c.next, c.topic.markedRev+1, s.progress.markedRev+1)
 	if first < v.CompactRevision() && first <= head {
 		markProgressAwaitsRegistry.Hit()
 		s.progress.awaitsRegistry = true
@@ -115,14 +130,13 @@ func (s *Stream) appendProgress(out []Response, head int64) (_ []Response, more 
 	if p.requested == 0 {
 		return out, false
 	}
-	syncedRev, hasWatchers := int64(math.MaxInt64), false // every watcher has passed syncedRev
-	s.forEachCohort(func(c *cohort) { syncedRev, hasWatchers = min(syncedRev, c.next-1), true })
+	syncedRev, startsLater := s.syncedRev(head)
 	switch {
-	case hasWatchers && syncedRev < max(p.target, p.sentRev), hasWatchers && syncedRev < head && s.anyStartsAfter(syncedRev+1):
+	case syncedRev < max(p.target, p.sentRev), syncedRev < head && startsLater:
 		markProgressDeferred.Hit()
 		// the client has seen or requested a higher revision, and must not go back
 		return out, false
-	case hasWatchers && !s.anyStartsAfter(syncedRev+1):
+	case len(s.watchers) > 0 && !startsLater:
 		p.sentRev = syncedRev
 		for range min(p.requested, progressResponsesMax.Get()) {
 			out = append(out, Response{WatchID: EveryWatch, Revision: syncedRev})
@@ -132,6 +146,19 @@ func (s *Stream) appendProgress(out []Response, head int64) (_ []Response, more 
 		p.requested = 0
 	}
 	return out, p.requested > 0
+}
+
+// syncedRev returns the revision that every watcher has passed at the end of a step, and whether
+// one starts after the next. It takes O(1) time if no cohort has work left.
+func (s *Stream) syncedRev(head int64) (revision int64, startsLater bool) {
+	p := &s.progress
+	idle := s.live.len()+s.behind.len()+s.suspended == 0
+	if idle && p.markedRev >= head && p.maxStart <= head+1 {
+		return head, false
+	}
+	revision = head
+	s.forEachCohort(func(c *cohort) { revision = min(revision, c.scannedRev(p.markedRev)) })
+	return revision, s.anyStartsAfter(revision + 1)
 }
 
 // anyStartsAfter reports whether a watcher starts after revision. As in etcd, that revision is then

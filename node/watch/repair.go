@@ -41,6 +41,7 @@ func (s *Stream) awaitRepair(c *cohort, err error) bool {
 	}
 	markAwaitingRepair.Hit()
 	c.awaitedValue, c.queued = damaged, true // queued keeps other code from scheduling it
+	s.suspended++
 	s.options.Await(damaged, func() { s.repairDone(c) })
 	return true
 }
@@ -63,6 +64,7 @@ func (s *Stream) takeResumable() {
 	for c := s.resumable.Swap(nil); c != nil; {
 		next := c.nextResumable
 		c.nextResumable = nil
+		s.suspended--
 		if c.live {
 			s.live.push(c)
 		} else {

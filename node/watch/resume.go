@@ -52,10 +52,7 @@ func (s *Stream) NotifyUnresumable() {
 	v := s.port.AcquireView()
 	defer v.Release()
 	s.forEachCohort(func(c *cohort) {
-		scannedRev := c.next - 1
-		if c.live && !c.queued {
-			scannedRev = max(scannedRev, c.topic.markedRev)
-		}
+		scannedRev := c.scannedRev(c.topic.markedRev)
 		for _, w := range c.watchers {
 			syncedRev := max(scannedRev, w.next-1)
 			atRisk := w.progressNotify || w.sentUpTo < v.CompactRevision()

@@ -1,6 +1,6 @@
 package watch
 
-import "cmp"
+import "strings"
 
 // span is a key range: one key, [start, end), or all keys from start on. Equal ranges compare
 // equal.
@@ -37,7 +37,7 @@ func (s span) contains(key []byte) bool {
 }
 
 func compareSpans(a, b span) int {
-	if c := cmp.Compare(a.start, b.start); c != 0 {
+	if c := strings.Compare(a.start, b.start); c != 0 {
 		return c
 	}
 	return compareEnds(a, b)
@@ -53,5 +53,5 @@ func compareEnds(a, b span) int {
 	case b.open:
 		return -1
 	}
-	return cmp.Compare(a.end, b.end)
+	return strings.Compare(a.end, b.end)
 }

@@ -99,6 +99,7 @@ type Stream struct {
 
 	// resumable is a stack of cohorts whose wait for a repair is over; see awaitRepair.
 	resumable atomic.Pointer[cohort]
+	suspended int // cohorts that wait for a repair, or are in resumable
 
 	// authState is the state under which all watches are authorized. authStale is set, also by the
 	// event loop, if there may be a newer one.

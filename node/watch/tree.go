@@ -11,7 +11,7 @@ type tree struct {
 }
 
 type node struct {
-	set         *rangeSet
+	set         rangeSet
 	priority    uint64
 	maxEnd      span // the span in this subtree that ends last
 	left, right *node
@@ -29,7 +29,7 @@ func (n *node) appendContaining(dst []*rangeSet, key []byte) []*rangeSet {
 			return dst // the right subtree starts even later
 		}
 		if n.set.span.contains(key) {
-			dst = append(dst, n.set)
+			dst = append(dst, &n.set)
 		}
 		n = n.right
 	}
@@ -42,7 +42,7 @@ func (t *tree) get(s span) *rangeSet {
 	for n != nil {
 		c := compareSpans(s, n.set.span)
 		if c == 0 {
-			return n.set
+			return &n.set
 		}
 		if c < 0 {
 			n = n.left
@@ -50,10 +50,10 @@ func (t *tree) get(s span) *rangeSet {
 			n = n.right
 		}
 	}
-	set := newRangeSet(s)
-	t.root = t.root.insert(&node{set: set, priority: priorityOf(s), maxEnd: s})
+	n = &node{set: *newRangeSet(s), priority: priorityOf(s), maxEnd: s}
+	t.root = t.root.insert(n)
 	t.len++
-	return set
+	return &n.set
 }
 
 func priorityOf(s span) uint64 {
@@ -79,7 +79,9 @@ func (n *node) insert(added *node) *node {
 	} else {
 		n.right = n.right.insert(added)
 	}
-	n.update()
+	if compareEnds(added.set.span, n.maxEnd) > 0 { // update would also load the other child
+		n.maxEnd = added.set.span
+	}
 	return n
 }
 
@@ -114,7 +116,9 @@ func (n *node) remove(s span) *node {
 	default:
 		return join(n.left, n.right)
 	}
-	n.update()
+	if n.maxEnd == s {
+		n.update()
+	}
 	return n
 }
 

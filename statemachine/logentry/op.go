@@ -86,9 +86,9 @@ func (f *opFields) decode(data []byte, ints uint64) (d Decoding) {
 	for r.Next() {
 		switch i := r.Field - (pbfield.Int | firstIntField); {
 		case r.Field == pbfield.Bytes|1:
-			f.key = nilIfEmpty(r.Bytes)
+			f.key = pbfield.NilIfEmpty(r.Bytes)
 		case r.Field == pbfield.Bytes|2:
-			f.second = nilIfEmpty(r.Bytes)
+			f.second = pbfield.NilIfEmpty(r.Bytes)
 		case i < ints:
 			f.ints[i] = r.Int
 		default:
@@ -99,14 +99,6 @@ func (f *opFields) decode(data []byte, ints uint64) (d Decoding) {
 		return Failed
 	}
 	return d
-}
-
-// nilIfEmpty makes a field that is present but empty equal to an absent one.
-func nilIfEmpty(b []byte) []byte {
-	if len(b) == 0 {
-		return nil
-	}
-	return b
 }
 
 // DecodePut decodes a put, which then shares data's memory.

@@ -167,7 +167,7 @@ func (m *compareMessage) decode(data []byte) Decoding {
 		case pbfield.Int | compareTarget:
 			c.Target = pb.Compare_CompareTarget(r.Int)
 		case pbfield.Bytes | compareKey:
-			c.Key = nilIfEmpty(r.Bytes)
+			c.Key = pbfield.NilIfEmpty(r.Bytes)
 		case pbfield.Int | compareVersion:
 			c.TargetUnion = &pb.Compare_Version{Version: r.Int}
 		case pbfield.Int | compareCreate:
@@ -180,7 +180,7 @@ func (m *compareMessage) decode(data []byte) Decoding {
 		case pbfield.Int | compareLease:
 			c.TargetUnion = &pb.Compare_Lease{Lease: r.Int}
 		case pbfield.Bytes | compareRangeEnd:
-			c.RangeEnd = nilIfEmpty(r.Bytes)
+			c.RangeEnd = pbfield.NilIfEmpty(r.Bytes)
 		default:
 			return Failed
 		}

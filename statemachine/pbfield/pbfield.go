@@ -123,3 +123,11 @@ func (r *Reader) Next() bool {
 	}
 	return !r.Bad
 }
+
+// NilIfEmpty makes a field that is present but empty equal to an absent one.
+func NilIfEmpty(b []byte) []byte {
+	if len(b) == 0 {
+		return nil
+	}
+	return b
+}

@@ -92,6 +92,10 @@ func (c *Codec) Decode(data []byte, v any) error {
 			m.Reset()
 			return c.proto.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, v)
 		}
+	case *pb.WatchRequest:
+		if !decodeWatch(data, m) {
+			return c.proto.Unmarshal(mem.BufferSlice{mem.SliceBuffer(data)}, v)
+		}
 	case *pb.RangeRequest:
 		err = decodeRange(data, m)
 	case *pb.LeaseKeepAliveRequest:

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/detcd/detcd/internal/interleave/atomic"
+	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/port"
@@ -82,7 +83,7 @@ func (w *watchJob) step(c *Call) (stepResult, error) {
 		return stepContinue, nil
 	}
 	wasOffloaded := c.offloaded
-	handled, err := w.handleNextRequest(c)
+	handled, err := w.handleRequests(c)
 	if err != nil || c.offloaded != wasOffloaded {
 		return stepPause, err
 	}
@@ -221,6 +222,24 @@ func (w *watchJob) updateCounts(c *Call, watchers, behind, pending int) {
 // A stream may make maxRequestBurst requests at once, and one per requestInterval. Further ones
 // need a permit, so a client that creates watches in a loop delays only itself.
 const maxRequestBurst, requestInterval = 4, 25 * time.Millisecond
+
+// maxRequestsPerStep is how many requests of a burst share one step, and one buffer for their
+// responses. It bounds the delay of the stream's events.
+var maxRequestsPerStep = mark.NewThreshold("serve.maxRequestsPerStep", 1, 64)
+
+// handleRequests passes the client's next requests to the stream, and reports whether there were
+// any. It stops at a progress request, which a later cancel must not overtake.
+func (w *watchJob) handleRequests(c *Call) (handled bool, _ error) {
+	queued := w.queued
+	for range maxRequestsPerStep.Get() {
+		ok, err := w.handleNextRequest(c)
+		handled = handled || ok
+		if !ok || !c.inBurst || w.queued > queued {
+			return handled, err
+		}
+	}
+	return handled, nil
+}
 
 // handleNextRequest passes the client's next request to the stream, and reports whether it did.
 func (w *watchJob) handleNextRequest(c *Call) (handled bool, _ error) {

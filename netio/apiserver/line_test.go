@@ -55,6 +55,7 @@ type line struct {
 	*lines
 	owner   frontend.Waker
 	request []byte
+	repeats int // further times that request is received
 	ended   error
 	over    bool
 	status  *status.Status
@@ -77,6 +78,10 @@ func (l *line) Finish(s *status.Status)      { l.over, l.status = true, s }
 func (l *line) TakeMemory() (none serve.Reservation) { return none }
 
 func (l *line) Receive() (b []byte, came bool, _ error) {
+	if l.repeats > 0 {
+		l.repeats--
+		return l.request, true, nil
+	}
 	b, l.request = l.request, nil
 	return b, b != nil, nil
 }

@@ -192,8 +192,8 @@ func (m *mirrorer) copyKeys(ctx context.Context, kvs []*mvccpb.KeyValue) error {
 	return nil
 }
 
-// commitOrSplit writes puts that need not be atomic. It halves a transaction that is refused for its
-// size, as the destination's limits may be below the defaults.
+// commitOrSplit writes puts that need not be atomic. It halves a transaction that is refused for
+// its size, as the destination's limits may be below the defaults.
 func (m *mirrorer) commitOrSplit(ctx context.Context, puts []clientv3.Op) error {
 	if len(puts) == 1 { // a transaction would add some bytes to a value that may be at the limit
 		_, err := m.dest.Do(ctx, puts[0])

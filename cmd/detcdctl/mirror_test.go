@@ -30,7 +30,9 @@ type txnLog struct {
 	refusal error
 }
 
-func (l *txnLog) Put(_ context.Context, r *pb.PutRequest, _ ...grpc.CallOption) (*pb.PutResponse, error) {
+func (l *txnLog) Put(
+	_ context.Context, r *pb.PutRequest, _ ...grpc.CallOption,
+) (*pb.PutResponse, error) {
 	l.txns = append(l.txns, fmt.Sprintf("%s=%s ", r.Key, r.Value))
 	return &pb.PutResponse{}, nil
 }

@@ -56,7 +56,9 @@ func Blame(key []byte, r *inspectpb.HistoryResponse, limit int, view View) Print
 }
 
 // writeBlame writes a version's heading, with label before the author, and its diff.
-func (w *valueWriter) writeBlame(label string, v *inspectpb.KeyVersion, before, after decodedValue) {
+func (w *valueWriter) writeBlame(
+	label string, v *inspectpb.KeyVersion, before, after decodedValue,
+) {
 	c := Change{Now: before.KeyValue, Then: after.KeyValue}
 	addedMark, by := "+", byline(v.GetAuthor())
 	if c.Now == nil && v.GetVersion() > 1 { // the previous version is compacted

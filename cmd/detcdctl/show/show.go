@@ -114,7 +114,8 @@ func (p *Printer) render(b *bufio.Writer, a Printable) error {
 		return err
 	case p.options.Format == "json":
 		// A json.Encoder writes the same bytes, but only after it has built all of them.
-		if err := jsonv2.MarshalWrite(b, a.json(p.options.Hex), json.DefaultOptionsV1()); err != nil {
+		err := jsonv2.MarshalWrite(b, a.json(p.options.Hex), json.DefaultOptionsV1())
+		if err != nil {
 			return err
 		}
 		return b.WriteByte('\n')

@@ -55,7 +55,8 @@ var bulkOptions = []Options{
 func TestGet_PrintsAsFmtDoes(t *testing.T) {
 	short := rapid.OneOf(rapid.SliceOf(rapid.Byte()), rapid.SliceOf(rapid.ByteRange(' '-1, '~'+1)))
 	content := rapid.Custom(func(t *rapid.T) []byte { // some exceed the output buffer
-		return bytes.Repeat(short.Draw(t, "bytes"), rapid.SampledFrom([]int{1, 1, 5000}).Draw(t, "n"))
+		times := rapid.SampledFrom([]int{1, 1, 1, 1, 1, 5000}).Draw(t, "times")
+		return bytes.Repeat(short.Draw(t, "bytes"), times)
 	})
 	keyValue := rapid.Custom(func(t *rapid.T) *mvccpb.KeyValue {
 		number := func() int64 { return rapid.Int64().Draw(t, "number") }
@@ -78,7 +79,8 @@ func TestGet_PrintsAsFmtDoes(t *testing.T) {
 
 func TestGet_AllocatesNothingForAKey(t *testing.T) {
 	kv := &mvccpb.KeyValue{
-		Key: []byte("/some/key"), Value: bytes.Repeat([]byte(`"v"`), 100), ModRevision: 1e6, Lease: 1e9,
+		Key: []byte("/some/key"), Value: bytes.Repeat([]byte(`"v"`), 100),
+		ModRevision: 1e6, Lease: 1e9,
 	}
 	response := Get(&pb.RangeResponse{Kvs: slices.Repeat([]*mvccpb.KeyValue{kv}, 10_000)})
 	for _, o := range bulkOptions {

@@ -46,6 +46,7 @@ func TestEffort_OnlySmallReadsAreInline(t *testing.T) {
 	keysOf := func(id int64) call.Effort {
 		return workEffort(t, m, call.LeaseTimeToLive, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	}
+	leaseList := workEffort(t, m, call.LeaseLeases, &pb.LeaseLeasesRequest{})
 	for name, c := range map[string]struct{ got, want call.Effort }{
 		"status":      {workEffort(t, m, call.Status, &pb.StatusRequest{}), call.Inline},
 		"member list": {workEffort(t, m, call.MemberList, &pb.MemberListRequest{}), call.Inline},
@@ -53,7 +54,7 @@ func TestEffort_OnlySmallReadsAreInline(t *testing.T) {
 		"few keys":    {keysOf(1), call.Inline},
 		"many keys":   {keysOf(2), call.Offloaded},
 		"a large key": {keysOf(3), call.Offloaded},
-		"lease list":  {workEffort(t, m, call.LeaseLeases, &pb.LeaseLeasesRequest{}), call.Offloaded},
+		"lease list":  {leaseList, call.Offloaded},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: effort %d, want %d", name, c.got, c.want)

@@ -203,11 +203,12 @@ func (o *observeJob) awaitEnd(c *Call) {
 			return
 		}
 		onChange := func(change *call.LeaderChange) { o.onChange(c, change) }
-		o.cancel = call.Observe(c.runtime.Admitter, m, c.caller, o.request, onChange, func(err error) {
+		onEnd := func(err error) {
 			o.observeErr = err
 			o.finished = true
 			done()
-		})
+		}
+		o.cancel = call.Observe(c.runtime.Admitter, m, c.caller, o.request, onChange, onEnd)
 	}
 	result, ok := o.wait.await(c, call.Need{Kind: call.OnEventLoop, Begin: begin})
 	if !ok {

@@ -46,6 +46,9 @@ type Caller struct {
 	// Copies is how many extra copies of an encoded response the transport holds, if it buffers it
 	// whole, as for JSON. 0 means that it is streamed.
 	Copies int64
+	// Dedicated is set if the call runs on a goroutine that serves no other, even when it is not
+	// offloaded.
+	Dedicated bool
 	// authenticated is set once the token has been checked. authErr is the result.
 	authenticated bool
 	// nested marks a call that another call makes.

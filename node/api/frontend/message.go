@@ -41,6 +41,9 @@ func Chunked(size int, next func() ([]byte, error)) Message {
 // Data returns the entire message, or nil if it is encoded lazily.
 func (m *Message) Data() mem.BufferSlice { return m.data }
 
+// Framed reports whether Data holds several messages, each with its Prefix.
+func (m *Message) Framed() bool { return m.framed }
+
 // Remaining returns the number of unsent bytes.
 func (m *Message) Remaining() int { return m.remaining }
 

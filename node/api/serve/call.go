@@ -166,7 +166,7 @@ func (c *Call) run(waits []call.Wait) []call.Wait {
 		if !c.permit.queued {
 			c.permit.release()
 		}
-		offloaded := c.caller.Copies > 0 || c.effort > call.Inline
+		offloaded := c.alwaysOffloaded() || c.effort > call.Inline
 		c.offloaded = offloaded
 		c.permit.queued = false
 		if c.wakeups.Add(-wakeups) == 0 {
@@ -175,6 +175,9 @@ func (c *Call) run(waits []call.Wait) []call.Wait {
 		c.offloaded = wasOffloaded
 	}
 }
+
+// alwaysOffloaded reports whether compressing or converting a response would delay other calls.
+func (c *Call) alwaysOffloaded() bool { return c.caller.Copies > 0 && !c.caller.Dedicated }
 
 // advanceSafely calls advance. A panic fails only this call.
 func (c *Call) advanceSafely() (done bool, err error) {

@@ -130,12 +130,12 @@ func (ca *Runtime) Open(c *Call, m *Method, caller call.Caller, link Transport) 
 
 // Begin runs calls that arrived together until each must wait, and submits their waits to the
 // member at once. By then each call has read its request, if that has arrived. The exception is a
-// call with buffered responses (call.Caller.Copies), which is always offloaded. waits is a scratch
-// buffer, and is returned.
+// call with buffered responses (call.Caller.Copies) on a shared goroutine, which is always
+// offloaded. waits is a scratch buffer, and is returned.
 func (ca *Runtime) Begin(calls []*Call, waits []call.Wait) []call.Wait {
 	waits = waits[:0]
 	for _, c := range calls {
-		c.offloaded = c.caller.Copies > 0
+		c.offloaded = c.alwaysOffloaded()
 		if c.offloaded {
 			ca.Host.Offload(c)
 			continue

@@ -1,5 +1,6 @@
-// Package apijson decodes the API's requests from JSON. It refuses what it does not understand, as
-// a dropped field changes a request: a transaction with "compares" would write unconditionally.
+// Package apijson decodes the API's requests from JSON, and encodes its responses. It refuses what
+// it does not understand, as a dropped field changes a request: a transaction with "compares" would
+// write unconditionally.
 package apijson
 
 import (
@@ -20,6 +21,15 @@ func Unmarshal(text []byte, m proto.Message) error {
 	if rest, ok := bytes.CutSuffix(text, []byte(phpPlaceholder)); ok {
 		text = append(bytes.Clone(bytes.TrimSuffix(rest, []byte(","))), '}')
 	}
+	proto.Reset(m)
+	if decodePlain(text, m.ProtoReflect()) {
+		return nil
+	}
+	return decodeAny(text, m)
+}
+
+// decodeAny decodes all that a request may be, and gives the reason for a refusal.
+func decodeAny(text []byte, m proto.Message) error {
 	if err := protojson.Unmarshal(text, m); err != nil {
 		return err
 	}

@@ -2,10 +2,10 @@
 // metrics, traces and the slow request log. A Server starts and stops gRPC, HTTP (package web) and
 // the listeners (package listen) together. Package call defines the semantics of each call.
 //
-// Requests arrive on HTTP/2 connections, or from the gateway, in process. One goroutine reads each
-// connection, and any goroutine with output writes it. The listener provides TLS, and net/http
-// serves HTTP/1. API calls need no goroutine. Other services, such as reflection, have grpc-go
-// handlers, each in a goroutine.
+// Requests arrive on HTTP/2 connections, or in process, from the gateway or a DirectClient. One
+// goroutine reads each connection, and any goroutine with output writes it. The listener provides
+// TLS, and net/http serves HTTP/1. API calls need no goroutine. Other services, such as reflection,
+// have grpc-go handlers, each in a goroutine.
 //
 // A Server is safe for concurrent use, but RegisterService must precede Serve.
 package apiserver
@@ -108,10 +108,11 @@ type Server struct {
 	budget   *serve.Budget
 
 	// conns serves HTTP/2, and web HTTP/1 and the plain requests of conns. web's gateway makes its
-	// calls through inProcess.
+	// calls through inProcess, and a DirectClient through direct.
 	conns     *connServer
 	web       *web.Server
 	inProcess inProcessConn
+	direct    inProcessConn
 
 	// inFlight counts the calls in progress, except long-lived streams.
 	inFlight atomic.Int64
@@ -161,8 +162,8 @@ func New(c Config, b Backend) (*Server, error) {
 	srv.frontend = srv.newFrontend()
 	srv.resizePool()
 	srv.initConns()
-	srv.inProcess.srv = srv
-	srv.inProcess.ctx, srv.inProcess.cancel = context.WithCancel(context.Background())
+	srv.inProcess.init(srv)
+	srv.direct.init(srv)
 	srv.traffic.init()
 	srv.registerMetrics(c.Registry)
 	var err error

@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"slices"
 )
@@ -28,12 +29,14 @@ func (srv *Server) Close(ctx context.Context) error {
 	// HTTP first: the gateway's requests need gRPC.
 	srv.web.Close(ctx)
 	var err error
-	if srv.conns.Shutdown(ctx) != nil && srv.inFlight.Load() != 0 {
+	timedOut := cmp.Or(srv.conns.Shutdown(ctx), srv.direct.Shutdown(ctx)) != nil
+	if timedOut && srv.inFlight.Load() != 0 {
 		err = ctx.Err()
 	}
 	srv.conns.Close()
 	srv.markClosed()
 	_ = srv.inProcess.Close() // never fails
+	_ = srv.direct.Close()
 	srv.running.Wait()
 	srv.slow.flush()
 	srv.requests.Flush()

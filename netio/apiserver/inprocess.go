@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"context"
+	"math"
 	"net"
 	"strings"
 	"sync"
@@ -15,91 +16,137 @@ import (
 
 	"github.com/detcd/detcd/netio/apiserver/web"
 	"github.com/detcd/detcd/netio/listen"
+	"github.com/detcd/detcd/node/api/frontend"
 	"github.com/detcd/detcd/node/api/serve"
 	"github.com/detcd/detcd/node/core"
 )
 
-// inProcessConn is an in-process client connection, used by the gateway. It behaves like a network
-// connection, but does not copy a large event for each stream.
+// inProcessConn is an in-process client connection. It behaves like a network connection, but does
+// not copy a large event for each of the gateway's streams.
 type inProcessConn struct {
 	srv *Server
-	// ctx ends with Close. mu orders running.Add with that.
-	ctx     context.Context
-	cancel  context.CancelFunc
-	mu      sync.Mutex
-	running sync.WaitGroup
+	// ctx ends with Close. mu orders running.Add with refusing.
+	ctx      context.Context
+	cancel   context.CancelFunc
+	mu       sync.Mutex
+	refusing bool
+	running  sync.WaitGroup
 }
 
 var _ grpc.ClientConnInterface = (*inProcessConn)(nil)
 
+var errStopped = status.Error(codes.Unavailable, "grpc: the server has been stopped")
+
+func (in *inProcessConn) init(srv *Server) {
+	in.srv = srv
+	in.ctx, in.cancel = context.WithCancel(context.Background())
+}
+
 // Invoke implements grpc.ClientConnInterface. It ignores all options except grpc.Header.
 func (in *inProcessConn) Invoke(ctx context.Context, path string, request, resp any, options ...grpc.CallOption) error {
-	p, err := in.newPipe(ctx, path)
+	p, err := in.newGatewayPipe(ctx, path)
 	if err != nil {
 		return err
 	}
-	if err := p.sendRequest(request); err != nil {
-		return err
-	}
-	if err := in.begin(p); err != nil {
-		return err
-	}
-	select {
-	case <-p.done:
-	case <-p.started:
-		if !p.responseInUse.Load() {
-			<-p.done
-		}
-	}
-	for _, o := range options {
-		if o, ok := o.(grpc.HeaderCallOption); ok {
-			*o.HeaderAddr = responseHeader()
-		}
-	}
-	return clientStream{p}.RecvMsg(resp)
+	return in.invoke(p, request, resp, options)
 }
 
 // NewStream implements grpc.ClientConnInterface. The stream ends with ctx.
 func (in *inProcessConn) NewStream(ctx context.Context, _ *grpc.StreamDesc, path string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
-	p, err := in.newPipe(ctx, path)
+	p, err := in.newGatewayPipe(ctx, path)
 	if err == nil {
 		err = in.begin(p)
 	}
 	return clientStream{p}, err
 }
 
+// Shutdown refuses new calls, and waits until the others have ended or ctx is done. Close must
+// follow.
+func (in *inProcessConn) Shutdown(ctx context.Context) error {
+	in.refuse()
+	idle, markIdle := context.WithCancel(ctx)
+	go func() {
+		in.running.Wait()
+		markIdle()
+	}()
+	<-idle.Done()
+	return ctx.Err()
+}
+
 // Close cancels all calls, and waits for them to end.
 func (in *inProcessConn) Close() error {
-	in.mu.Lock()
+	in.refuse()
 	in.cancel()
-	in.mu.Unlock()
 	in.running.Wait()
 	return nil
 }
 
-func (in *inProcessConn) newPipe(ctx context.Context, path string) (*pipe, error) {
+func (in *inProcessConn) refuse() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.refusing = true
+}
+
+func (in *inProcessConn) newGatewayPipe(ctx context.Context, path string) (*pipe, error) {
 	m := in.srv.methods.byName[path]
 	if m == nil || m.api == nil {
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %s", path)
 	}
-	header, _ := metadata.FromOutgoingContext(ctx)
-	return &pipe{
-		srv: in.srv, method: m, ctx: ctx, header: header, delivery: web.DeliveryFrom(ctx),
-		peer:     peerInfo{Addr: remoteOf(ctx), Host: forwardedFor(header), TLS: tlsOf(ctx)},
-		requests: make(chan request, 1), responses: make(chan response, 1),
-		started: make(chan struct{}), done: make(chan struct{}),
-	}, validateMetadata(header)
+	p, err := in.newPipe(ctx, m)
+	p.peer = peerInfo{Addr: remoteOf(ctx), Host: forwardedFor(p.header), TLS: tlsOf(ctx)}
+	p.delivery = web.DeliveryFrom(ctx)
+	if p.delivery != nil && m.kind == unaryKind {
+		p.responses.window = prefixBytes + httpBufferSize
+	}
+	return p, err
 }
 
+// httpBufferSize is the size up to which net/http buffers a response, so that its write cannot
+// block.
+const httpBufferSize = 1 << 10
+
+// newPipe returns a pipe, even with an error.
+func (in *inProcessConn) newPipe(ctx context.Context, m *methodMetrics) (*pipe, error) {
+	p := &pipe{
+		method: m, ctx: ctx, server: in.ctx,
+		limits: sizeLimits{frontend.MessageBytes(in.srv.config.Limits), math.MaxInt},
+	}
+	p.changed.L = &p.mu
+	if m.kind == unaryKind {
+		p.responses.window = math.MaxInt
+	}
+	p.header, _ = metadata.FromOutgoingContext(ctx)
+	return p, validateMetadata(p.header)
+}
+
+// invoke makes a unary call.
+func (in *inProcessConn) invoke(p *pipe, request, resp any, options []grpc.CallOption) error {
+	s := clientStream{p}
+	if err := s.SendMsg(request); err != nil {
+		return err
+	}
+	if err := in.begin(p); err != nil {
+		return err
+	}
+	s.awaitEnd()
+	for _, o := range options {
+		if o, ok := o.(grpc.HeaderCallOption); ok {
+			*o.HeaderAddr = responseHeader()
+		}
+	}
+	return s.RecvMsg(resp)
+}
+
+// begin runs a call until it must wait.
 func (in *inProcessConn) begin(p *pipe) error {
 	in.mu.Lock()
-	err := in.ctx.Err()
-	if err == nil {
+	refusing := in.refusing
+	if !refusing {
 		in.running.Add(1)
 	}
 	in.mu.Unlock()
-	if err != nil {
-		return status.Error(codes.Unavailable, "grpc: the server has been stopped")
+	if refusing {
+		return errStopped
 	}
 	if p.delivery != nil {
 		var ok bool
@@ -109,20 +156,9 @@ func (in *inProcessConn) begin(p *pipe) error {
 			return core.ErrNotProposable
 		}
 	}
-	c := in.srv.openCall(p, &p.peer, p.method)
-	stopOnCancel := context.AfterFunc(p.ctx, c.Wake)
-	stopOnClose := context.AfterFunc(in.ctx, c.Wake)
-	stopOnDelivery := func() bool { return false }
-	if p.delivery != nil {
-		stopOnDelivery = context.AfterFunc(p.delivery.Context(), c.Wake)
-	}
-	p.cleanup = func() {
-		stopOnCancel()
-		stopOnDelivery()
-		stopOnClose()
-		in.running.Done()
-	}
-	in.srv.frontend.Begin([]*serve.Call{c}, nil)
+	p.running = &in.running
+	in.srv.frontend.Begin([]*serve.Call{in.srv.openCall(p, &p.peer, p.method)}, nil)
+	p.followContexts()
 	return nil
 }
 

@@ -4,16 +4,15 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
-	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/netio/apiserver/web"
 	"github.com/detcd/detcd/node/api/call"
@@ -22,67 +21,153 @@ import (
 	"github.com/detcd/detcd/node/port"
 )
 
-// pipe is the frontend.ByteStream of an in-process call. It buffers one message in each direction.
+// pipe is the frontend.ByteStream of an in-process call, and clientStream is its other end. The
+// call's brief steps run on the caller's goroutine whenever that waits for them, which saves
+// starting and waking another.
+//
+// A finished pipe has no reference to the member. A program may keep its stream while the member
+// reopens to free its old state.
 type pipe struct {
-	srv     *Server
-	method  *methodMetrics
-	ctx     context.Context
-	header  metadata.MD
-	peer    peerInfo
-	owner   frontend.Waker
-	cleanup func()
+	method *methodMetrics
+	header metadata.MD
+	peer   peerInfo
+	limits sizeLimits
+	// ctx is the call's context, and server ends when the server aborts its calls.
+	ctx, server context.Context
+	// client ends when a DirectClient is closed. It is nil for a call of the gateway.
+	client context.Context
 	// delivery is the HTTP request that the call is for, or nil. memory is that of its body.
 	delivery *web.Delivery
 	memory   serve.Reservation
 
-	requests  chan request
-	responses chan response
-	// started is closed with the first response, and done once status is set.
-	started, done chan struct{}
-	status        *status.Status
-	// responseInUse is set while the caller still uses the last response. decoded is set once it
-	// has decoded it, and only the caller accesses it.
+	// mu guards the fields below. It is not held while the call runs or is woken.
+	mu      sync.Mutex
+	changed sync.Cond
+	// owner, running and stops are cleared when the call finishes.
+	owner   frontend.Waker
+	running *sync.WaitGroup
+	stops   []func() bool // of followContexts
+	// task is the call, if it is scheduled for one of the attendants: see attend.
+	task       frontend.Task
+	attendants int
+
+	requests queue[[]byte]
+	// requestErr follows the last request.
+	requestErr error
+	responses  queue[mem.BufferSlice]
+	// responseInUse mirrors responses.full, for readers without the lock.
 	responseInUse atomic.Bool
-	decoded       bool
+	// taken counts the response bytes that the caller has released, and lent those that it uses.
+	taken               int64
+	lent                int
+	responded, finished bool
+	status              *status.Status
 
 	// Only the call accesses these. assembled collects the chunks of a lazily encoded response.
-	out                   frontend.Message
-	assembled             bytes.Buffer
-	handedOver, responded bool
+	out        frontend.Message
+	assembled  bytes.Buffer
+	handedOver bool
 }
 
-// request is a request message, or the error that ends the requests.
-type request struct {
-	data []byte
-	err  error
+// sizeLimits are the largest requests that the server receives, and that the client sends.
+type sizeLimits struct{ server, send int }
+
+// queue holds the messages of one direction.
+type queue[T any] struct {
+	messages []T
+	// bytes counts the messages, with their prefixes, until the receiver has released them. The
+	// sender waits while that exceeds window, so a window of 0 holds one message.
+	bytes, window int
 }
 
-type response = mem.BufferSlice
+// prefixBytes is the size of frontend.Prefix.
+const prefixBytes = 5
 
-// httpBufferSize is the size up to which net/http buffers a response, so that its write cannot
-// block.
-const httpBufferSize = 1 << 10
+func (q *queue[T]) full() bool { return q.bytes > q.window }
+
+func (q *queue[T]) push(m T, size int) {
+	q.messages = append(q.messages, m)
+	q.bytes += prefixBytes + size
+}
+
+func (q *queue[T]) pop() T {
+	m := q.messages[0]
+	clear(q.messages[:1])
+	if len(q.messages) == 1 {
+		q.messages = q.messages[:0] // keeps its capacity
+	} else {
+		q.messages = q.messages[1:]
+	}
+	return m
+}
 
 func (p *pipe) Own(w frontend.Waker)          { p.owner = w }
 func (p *pipe) Flush()                        {}
-func (p *pipe) Schedule(t frontend.Task)      { go t.Run() }
 func (p *pipe) TakeMemory() serve.Reservation { return p.memory.Take() }
+func (p *pipe) Field(name string) string      { return firstValue(p.header, name) }
 
-func (p *pipe) Progress() (sent int64, blocked bool) {
-	if p.delivery == nil {
-		return 0, true
+func (p *pipe) Schedule(t frontend.Task) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.attendants == 0 {
+		go t.Run()
+		return
 	}
-	return p.delivery.Progress()
+	p.task = t
+	p.changed.Broadcast()
 }
 
-func (p *pipe) Field(name string) string { return firstValue(p.header, name) }
+// followContexts interrupts the call when one of its contexts ends. Most reads have finished before
+// it is called.
+func (p *pipe) followContexts() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.finished {
+		return
+	}
+	caller := p.client
+	if p.delivery != nil {
+		caller = p.delivery.Context()
+	}
+	interrupt := p.interrupt
+	p.stops = make([]func() bool, 0, 3)
+	for _, ctx := range [...]context.Context{p.ctx, p.server, caller} {
+		if ctx != nil && ctx.Done() != nil {
+			p.stops = append(p.stops, context.AfterFunc(ctx, interrupt))
+		}
+	}
+}
 
-// Copies is high, as the gateway gathers a response, decodes it, and writes its text twice, each
-// into a growing buffer.
-func (p *pipe) Copies() int64 { return 8 }
+func (p *pipe) interrupt() {
+	p.mu.Lock()
+	owner := p.owner
+	p.changed.Broadcast()
+	p.mu.Unlock()
+	if owner != nil {
+		owner.Wake()
+	}
+}
+
+func (p *pipe) Progress() (sent int64, blocked bool) {
+	if p.delivery != nil {
+		return p.delivery.Progress()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.taken, true
+}
+
+// Copies is high for the gateway, which gathers a response. The text of short fields is several
+// times their size, and outgrows its buffer. A DirectClient's memory is not charged.
+func (p *pipe) Copies() int64 {
+	if p.client != nil {
+		return 0
+	}
+	return 8
+}
 
 func (p *pipe) Ended() error {
-	switch p.contextErr() {
+	switch cmp.Or(p.callerErr(), p.server.Err()) {
 	case nil:
 		return nil
 	case context.DeadlineExceeded:
@@ -91,24 +176,41 @@ func (p *pipe) Ended() error {
 	return call.ErrClientGone
 }
 
-func (p *pipe) contextErr() error {
+// callerErr returns a context's error once the caller has given up.
+func (p *pipe) callerErr() error {
 	// The gateway keeps writing after the call's deadline.
 	if p.delivery != nil && p.responseInUse.Load() {
-		return cmp.Or(p.delivery.Context().Err(), p.srv.inProcess.ctx.Err())
+		return p.delivery.Context().Err()
 	}
 	if deadline, ok := p.ctx.Deadline(); ok && !time.Now().Before(deadline) {
 		return context.DeadlineExceeded // its timer may be late
 	}
-	return cmp.Or(p.ctx.Err(), p.srv.inProcess.ctx.Err())
+	if p.client != nil {
+		return cmp.Or(p.ctx.Err(), p.client.Err())
+	}
+	return p.ctx.Err()
+}
+
+// TimeLeft implements frontend.ByteStream. A JSON call counts as having no deadline.
+func (p *pipe) TimeLeft() time.Duration {
+	if deadline, ok := p.ctx.Deadline(); ok && p.client != nil {
+		return max(time.Until(deadline), 1)
+	}
+	return 0
 }
 
 func (p *pipe) Receive() ([]byte, bool, error) {
-	select {
-	case r := <-p.requests:
-		return r.data, r.err == nil, r.err
-	default:
-		return nil, false, nil
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.requests.messages) == 0 {
+		return nil, false, p.requestErr
 	}
+	if p.requests.full() {
+		p.changed.Broadcast()
+	}
+	request := p.requests.pop()
+	p.requests.bytes -= prefixBytes + len(request)
+	return request, true, nil
 }
 
 func (p *pipe) Send(m frontend.Message) error {
@@ -117,9 +219,9 @@ func (p *pipe) Send(m frontend.Message) error {
 	return nil
 }
 
-// Push passes the response to the caller once it is complete. A stream's response counts as sent
-// when the caller has decoded it, as its memory may be reused. A gateway response counts as sent
-// only when it is written, which the next RecvMsg or the end of the request shows.
+// Push passes the response to the caller once it is complete. It counts as sent when it fits into
+// the window. The gateway releases a response only when it is written, which the next RecvMsg or
+// the end of the request shows.
 func (p *pipe) Push() (port.Progress, error) {
 	if !p.handedOver {
 		data := p.out.Data()
@@ -128,21 +230,17 @@ func (p *pipe) Push() (port.Progress, error) {
 			if err := p.out.WriteSome(&p.assembled); err != nil || p.out.Remaining() > 0 {
 				return port.Moving, err
 			}
-			data = response{mem.SliceBuffer(p.assembled.Bytes())}
+			data = mem.BufferSlice{mem.SliceBuffer(p.assembled.Bytes())}
+		} else if p.method.kind != unaryKind && p.responses.window > 0 {
+			// The stream may reuse the memory before the caller has decoded it.
+			copied := data.Materialize()
+			data.Free()
+			data = mem.BufferSlice{mem.SliceBuffer(copied)}
 		}
+		p.handOver(data, p.out.Framed())
 		p.out = frontend.Message{}
 		p.assembled = bytes.Buffer{}
 		p.handedOver = true
-		size := data.Len()
-		p.responseInUse.Store(p.method.kind != unaryKind || p.delivery != nil && size > httpBufferSize)
-		if p.delivery != nil && size >= web.LargeResponseBytes {
-			p.delivery.Encode(p.owner.Wake)
-		}
-		p.responses <- data
-		if !p.responded {
-			p.responded = true
-			close(p.started)
-		}
 	}
 	if p.responseInUse.Load() {
 		return port.Stalled, nil
@@ -150,15 +248,50 @@ func (p *pipe) Push() (port.Progress, error) {
 	return port.Sent, nil
 }
 
+// handOver queues a response. If framed is set, data is a single buffer with several.
+func (p *pipe) handOver(data mem.BufferSlice, framed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.delivery != nil && data.Len() >= web.LargeResponseBytes {
+		p.delivery.Encode(p.owner.Wake)
+	}
+	if framed {
+		for rest := data[0].ReadOnlyData(); len(rest) > 0; {
+			size := int(binary.BigEndian.Uint32(rest[1:]))
+			p.responses.push(mem.BufferSlice{mem.SliceBuffer(rest[prefixBytes:][:size])}, size)
+			rest = rest[prefixBytes+size:]
+		}
+	} else {
+		p.responses.push(data, data.Len())
+	}
+	p.responseInUse.Store(p.responses.full())
+	p.responded = true
+	p.changed.Broadcast()
+}
+
 func (p *pipe) Finish(s *status.Status) {
 	p.memory.Release()
+	p.out = frontend.Message{}
+	p.assembled = bytes.Buffer{}
 	evicted := errors.Is(s.Err(), serve.ErrStalled) || errors.Is(s.Err(), serve.ErrResponseDropped)
 	if p.delivery != nil && evicted {
 		p.delivery.Abort()
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.status = s
-	close(p.done)
-	p.cleanup()
+	if p.client != nil && s.Err() != nil && p.server.Err() != nil {
+		p.status = status.Convert(errStopped) // clientv3 would not resume after a cancellation
+	}
+	p.finished = true
+	p.changed.Broadcast()
+	for _, stop := range p.stops {
+		stop()
+	}
+	p.running.Done()
+	p.owner = nil
+	p.running = nil
+	p.stops = nil
 }
 
 // Disconnect implements frontend.ByteStream. An HTTP/2 connection may carry other calls, so only a
@@ -168,99 +301,6 @@ func (p *pipe) Disconnect(_, full bool) (reconnects bool) {
 		p.delivery.Disconnect()
 	}
 	return false
-}
-
-// TimeLeft implements frontend.ByteStream. A JSON call counts as having no deadline.
-func (*pipe) TimeLeft() time.Duration { return 0 }
-
-// sendRequest queues a request message. An oversized one ends the call, as on a connection.
-func (p *pipe) sendRequest(m any) error {
-	b, err := proto.Marshal(m.(proto.Message))
-	if err != nil {
-		return status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
-	}
-	if limit := frontend.MessageBytes(p.srv.config.Limits); len(b) > limit {
-		const tooLarge = "grpc: received message larger than max (%d vs. %d)"
-		return p.put(request{err: status.Errorf(codes.ResourceExhausted, tooLarge, len(b), limit)})
-	}
-	return p.put(request{data: b})
-}
-
-// put returns io.EOF after the call has ended, as in gRPC. RecvMsg returns the status.
-func (p *pipe) put(r request) error {
-	select {
-	case p.requests <- r:
-		return nil
-	case <-p.done:
-		return io.EOF
-	}
-}
-
-// clientStream is the caller's end of a pipe. It implements grpc.ClientStream.
-type clientStream struct{ *pipe }
-
-func responseHeader() metadata.MD { return metadata.Pairs("content-type", "application/grpc") }
-
-func (s clientStream) Context() context.Context { return s.ctx }
-func (s clientStream) Trailer() metadata.MD     { return nil }
-
-// Header waits for the first response. If there is none, RecvMsg returns the status. For a watch,
-// Header returns it, so that the gateway reports it like a unary call's error.
-func (s clientStream) Header() (metadata.MD, error) {
-	select {
-	case <-s.started:
-	case <-s.done:
-		if !s.responded && s.method.api.Path == serve.Watch.Path {
-			return nil, s.status.Err()
-		}
-		if !s.responded {
-			return nil, nil
-		}
-	}
-	return responseHeader(), nil
-}
-
-func (s clientStream) CloseSend() error {
-	if s.method.kind == bidiKind { // other methods read only one request
-		_ = s.put(request{err: io.EOF})
-		s.owner.Wake()
-	}
-	return nil
-}
-
-func (s clientStream) SendMsg(m any) error {
-	defer s.owner.Wake()
-	return s.sendRequest(m)
-}
-
-// RecvMsg may share large values with other streams: they must not be changed.
-func (s clientStream) RecvMsg(m any) error {
-	if s.decoded {
-		s.releaseResponse()
-	}
-	var data response
-	select {
-	case data = <-s.responses:
-	case <-s.done:
-		if len(s.responses) == 0 {
-			return cmp.Or(s.status.Err(), io.EOF)
-		}
-		data = <-s.responses
-	}
-	err := frontend.DecodeResponse(data, m.(proto.Message))
-	data.Free()
-	s.decoded = true
-	if s.delivery == nil {
-		s.releaseResponse()
-	}
-	return frontend.DecodeError(err)
-}
-
-func (s clientStream) releaseResponse() {
-	s.decoded = false
-	if s.responseInUse.Swap(false) {
-		s.owner.Wake()
-	}
 }
 
 func firstValue(md metadata.MD, name string) string {

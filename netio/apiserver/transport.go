@@ -38,6 +38,7 @@ func (srv *Server) openCall(b frontend.ByteStream, peer *peerInfo, m *methodMetr
 	l := &instrumentedTransport{srv: srv, peer: peer, method: m, start: time.Now()}
 	caller := frontend.Caller(b, peer.Host)
 	caller.InProcess = listen.InProcess(peer.Addr)
+	_, caller.Dedicated = b.(*pipe)
 	certName := ""
 	if caller.Token == "" && srv.config.ClientTLS.ClientCertAuth && peer.TLS != nil {
 		if chains := peer.TLS.State.VerifiedChains; len(chains) > 0 {

@@ -13,7 +13,7 @@ import (
 
 // Delivery is the state that an HTTP request shares with its call. The gateway encodes and writes a
 // response after the call has produced it, so the call keeps its memory reserved until then. The
-// methods are safe for concurrent use.
+// methods are safe for concurrent use, but only the handler may call Transcode and ReleaseText.
 type Delivery struct {
 	// Request is the memory of the body. It belongs to the handler, until the call takes it over.
 	Request serve.Reservation
@@ -31,6 +31,8 @@ type Delivery struct {
 
 	ctx    context.Context
 	cancel context.CancelFunc
+
+	response responseText
 
 	written  atomic.Int64
 	encoding atomic.Bool
@@ -143,5 +145,6 @@ func (d *Delivery) Close() {
 	d.Request.Release()
 	d.Decoded.Release()
 	d.Header.Release()
+	d.ReleaseText()
 	d.cancel()
 }

@@ -26,11 +26,10 @@ import (
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
-// RegisterRoutes registers the routes of all API services, which it calls through conn.
+// RegisterRoutes registers the routes of all API services, which it calls through conn. The mux
+// tries them in reverse order, so the busiest are last.
 func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.ClientConnInterface) error {
 	return errors.Join(
-		gw.RegisterKVHandlerClient(ctx, mux, pb.NewKVClient(conn)),
-		gw.RegisterLeaseHandlerClient(ctx, mux, pb.NewLeaseClient(conn)),
 		gw.RegisterMaintenanceHandlerClient(ctx, mux, pb.NewMaintenanceClient(conn)),
 		gw.RegisterClusterHandlerClient(ctx, mux, pb.NewClusterClient(conn)),
 		gw.RegisterAuthHandlerClient(ctx, mux, pb.NewAuthClient(conn)),
@@ -40,6 +39,8 @@ func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.Client
 		inspectgw.RegisterShadowHandlerClient(ctx, mux, inspectpb.NewShadowClient(conn)),
 		inspectgw.RegisterBackupHandlerClient(ctx, mux, inspectpb.NewBackupClient(conn)),
 		gw.RegisterWatchHandlerClient(ctx, mux, pb.NewWatchClient(conn)),
+		gw.RegisterLeaseHandlerClient(ctx, mux, pb.NewLeaseClient(conn)),
+		gw.RegisterKVHandlerClient(ctx, mux, pb.NewKVClient(conn)),
 	)
 }
 
@@ -47,7 +48,8 @@ func RegisterRoutes(ctx context.Context, mux *runtime.ServeMux, conn grpc.Client
 // that no logic is duplicated. Streams are also available as websockets.
 func (s *Server) newGateway() (http.Handler, error) {
 	mux := runtime.NewServeMux(
-		runtime.WithMarshalerOption(runtime.MIMEWildcard, newJSONMarshaler()),
+		runtime.WithMarshalerOption(runtime.MIMEWildcard, new(jsonMarshaler)),
+		runtime.WithForwardResponseRewriter(transcoded),
 		// A Grpc-Metadata-NAME header can set any metadata. That is safe, as a gRPC client could
 		// set it too.
 		runtime.WithIncomingHeaderMatcher(runtime.LegacyHeaderMatcher),

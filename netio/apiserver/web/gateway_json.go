@@ -2,7 +2,9 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -10,70 +12,50 @@ import (
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 )
 
-// jsonMarshaler implements the gateway's JSON: names as in the .proto files, and zero fields
-// omitted. protojson inserts spaces that vary by build. They are removed, to match etcd's
-// traditional output.
-type jsonMarshaler struct {
-	runtime.JSONPb
-	lines lineCache
-}
+// jsonMarshaler connects the library to package apijson.
+type jsonMarshaler struct{ runtime.JSONPb }
 
 var (
 	_ runtime.Marshaler = (*jsonMarshaler)(nil)
 	_ runtime.Delimited = (*jsonMarshaler)(nil)
 )
 
-func newJSONMarshaler() *jsonMarshaler {
-	return &jsonMarshaler{JSONPb: runtime.JSONPb{
-		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true},
-	}}
-}
-
 // Marshal implements runtime.Marshaler. The library passes stream messages as single-entry maps.
-func (j *jsonMarshaler) Marshal(v any) ([]byte, error) {
+func (*jsonMarshaler) Marshal(v any) ([]byte, error) {
 	switch v := v.(type) {
 	case map[string]any:
-		if m, ok := v["result"].(proto.Message); ok {
-			return j.lines.get(m, j.marshalLine)
-		}
+		return marshalResponse(v["result"], true)
 	case map[string]proto.Message:
 		if s, ok := v["error"].(*spb.Status); ok {
 			return streamErrorLine(status.FromProto(s))
 		}
 	}
-	var b bytes.Buffer
-	err := j.compact(&b, v)
-	return b.Bytes(), err
+	return marshalResponse(v, false)
+}
+
+// marshalResponse returns the JSON for a result of transcoded.
+func marshalResponse(v any, line bool) ([]byte, error) {
+	switch v := v.(type) {
+	case *responseText:
+		return v.text, nil
+	case proto.Message:
+		wire, err := proto.Marshal(v)
+		if err != nil {
+			return nil, err
+		}
+		return appendResponse(nil, mem.BufferSlice{mem.SliceBuffer(wire)}, v, line)
+	}
+	return nil, fmt.Errorf("%T is not a response", v)
 }
 
 // Delimiter implements runtime.Delimited. It is empty, as each line includes its newline, so both
 // are sent in one chunk. Some clients treat each chunk as an object.
 func (*jsonMarshaler) Delimiter() []byte { return []byte{} }
-
-// marshalLine encodes one message of a stream.
-func (j *jsonMarshaler) marshalLine(m proto.Message) ([]byte, error) {
-	var b bytes.Buffer
-	b.WriteString(`{"result":`)
-	if err := j.compact(&b, m); err != nil {
-		return nil, err
-	}
-	b.WriteString("}\n")
-	return b.Bytes(), nil
-}
-
-func (j *jsonMarshaler) compact(b *bytes.Buffer, v any) error {
-	text, err := j.JSONPb.Marshal(v)
-	if err != nil {
-		return err
-	}
-	b.Grow(len(text) + 2)
-	return json.Compact(b, text)
-}
 
 // NewDecoder implements runtime.Marshaler. r is a requestBody.
 func (j *jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
@@ -81,15 +63,17 @@ func (j *jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
 	if !ok {
 		return j.JSONPb.NewDecoder(r)
 	}
-	d := json.NewDecoder(r)
+	d := newValueDecoder(r)
 	return runtime.DecoderFunc(func(v any) error {
 		body.beginMessage()
-		var text json.RawMessage
-		err := d.Decode(&text)
+		text, err := readValue(d)
 		if err == nil && !body.streaming {
 			// The library would discard the rest. It is read before memory is reserved for the
 			// message, as the client could delay it for long.
-			_, err = io.Copy(onlySpace{}, io.MultiReader(d.Buffered(), body))
+			_, err = onlySpace{}.Write(d.UnreadBuffer())
+			if err == nil { // there is seldom more, and Copy would allocate 32 KiB
+				_, err = io.CopyBuffer(onlySpace{}, body, make([]byte, 256))
+			}
 		}
 		if err == nil {
 			err = body.decode(text, v.(proto.Message))
@@ -100,6 +84,23 @@ func (j *jsonMarshaler) NewDecoder(r io.Reader) runtime.Decoder {
 		}
 		return err
 	})
+}
+
+// newValueDecoder returns a decoder that checks only the syntax. Package apijson refuses the rest.
+func newValueDecoder(r io.Reader) *jsontext.Decoder {
+	return jsontext.NewDecoder(r,
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+}
+
+// readValue returns the next value, which is valid until the next read. json.Decoder would scan it
+// three times and copy it, so it only words a syntax error, as it does in etcd.
+func readValue(d *jsontext.Decoder) ([]byte, error) {
+	text, err := d.ReadValue()
+	if _, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		worded := json.NewDecoder(bytes.NewReader(d.UnreadBuffer())).Decode(new(json.RawMessage))
+		err = cmp.Or(worded, err)
+	}
+	return text, err
 }
 
 // onlySpace is a writer that refuses all but JSON's whitespace.

@@ -1,8 +1,12 @@
 package web
 
 import (
+	"encoding/json"
+	"fmt"
+	"io"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/detcd/detcd/netio/apiserver/apitest"
 )
@@ -28,6 +32,32 @@ func TestGateway_RefusesUnreadInputOnEveryPath(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s %s, as a websocket: got %s", c.path, c.body, got)
+		}
+	}
+}
+
+func TestReadValue_ReadsAsEncodingJSON(t *testing.T) {
+	const valid = ` {"a":[1.5e3,true,null,{}],"a":"\u00e9\ud800\n` + "\xff" + `"}` + "\n12 {} "
+	texts := []string{strings.Repeat("[", 10_001)}
+	for i := range len(valid) {
+		for _, edit := range []string{"", `"`, `\`, ",", ":", "}", "]", "x", "\n"} {
+			head := valid[:i] + edit
+			texts = append(texts, head, head+valid[i:], head+valid[i+1:])
+		}
+	}
+	paces := []func(io.Reader) io.Reader{iotest.OneByteReader, iotest.DataErrReader}
+	for _, text := range texts {
+		for _, pace := range paces {
+			d := newValueDecoder(pace(strings.NewReader(text)))
+			reference := json.NewDecoder(pace(strings.NewReader(text)))
+			for wantErr := error(nil); wantErr == nil; {
+				var want json.RawMessage
+				wantErr = reference.Decode(&want)
+				got, err := readValue(d)
+				if string(got) != string(want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
+					t.Fatalf("%q: got %q and %v, want %q and %v", text, got, err, want, wantErr)
+				}
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net"
@@ -15,8 +16,8 @@ import (
 	"github.com/detcd/detcd/node/core"
 )
 
-// bodyCopies is a JSON request's memory as a multiple of its length: the decoder buffers its text
-// and copies it, and the message is encoded and decoded again.
+// bodyCopies is a JSON request's memory as a multiple of its length: the decoder's buffer grows by
+// doubling, and the message is encoded and decoded again.
 const bodyCopies = 4
 
 // bodyMemory reserves the memory of a large request before it is read.
@@ -61,6 +62,7 @@ func (s *Server) newDelivery(
 	w http.ResponseWriter, r *http.Request, limit int64,
 ) (*http.Request, *bodyMemory) {
 	d, ctx := NewDelivery(r.Context(), w)
+	d.response.lines = &s.lines
 	// A browser has no other endpoint, and can show an error.
 	if conn, ok := ctx.Value(connKey{}).(net.Conn); ok && r.Header.Get("Origin") == "" {
 		d.Conn = conn
@@ -269,15 +271,11 @@ const minOpsLimit = 10_000
 func measureJSON(text []byte) (growth int64, longest int) {
 	const objectBytes, elementBytes = 128, 24
 	var commas [64]int // of the open arrays and objects; deeper ones share the last
-	depth, quoted, escaped := 0, false, false
-	for _, b := range text {
-		switch {
-		case escaped:
-			escaped = false
+	depth := 0
+	for i := 0; i < len(text); i++ {
+		switch b := text[i]; {
 		case b == '"':
-			quoted = !quoted
-		case quoted:
-			escaped = b == '\\'
+			i = endOfString(text, i)
 		case b == '{':
 			growth += objectBytes
 			depth++
@@ -294,4 +292,22 @@ func measureJSON(text []byte) (growth int64, longest int) {
 		}
 	}
 	return growth, longest
+}
+
+// endOfString returns the index of the quote that closes the one at start.
+func endOfString(text []byte, start int) int {
+	for end := start; ; {
+		distance := bytes.IndexByte(text[end+1:], '"')
+		if distance < 0 {
+			return len(text)
+		}
+		end += 1 + distance
+		backslashes := 0
+		for text[end-1-backslashes] == '\\' {
+			backslashes++
+		}
+		if backslashes%2 == 0 {
+			return end
+		}
+	}
 }

@@ -8,7 +8,11 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/detcd/detcd/node/api/frontend"
 )
 
 // lineCache shares the JSON of large events between watches, so each is encoded and stored once.
@@ -50,14 +54,26 @@ func newKVKey(kv *mvccpb.KeyValue) kvKey {
 	return kvKey{string(kv.GetKey()), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(), len(kv.GetValue())}
 }
 
-// get returns the cached line of m, or else calls marshal.
-func (l *lineCache) get(m proto.Message, marshal func(proto.Message) ([]byte, error)) ([]byte, error) {
+// lineKeyOf returns the key of a watch response with one large event. It may decode data into m.
+func lineKeyOf(data mem.BufferSlice, m proto.Message) (_ lineKey, ok bool) {
 	r, ok := m.(*pb.WatchResponse)
-	if !ok || len(r.GetEvents()) != 1 || len(r.GetEvents()[0].GetKv().GetValue()) < largeLineBytes {
-		return marshal(m)
+	if !ok || len(data) != 2 || data[1].Len() < largeLineBytes {
+		return lineKey{}, false
+	}
+	// The second part has the events. Decoding many small ones would be wasted.
+	_, _, firstBytes := protowire.ConsumeField(data[1].ReadOnlyData())
+	if firstBytes != data[1].Len() || frontend.DecodeResponse(data, r) != nil {
+		return lineKey{}, false
 	}
 	e, h := r.GetEvents()[0], r.GetHeader()
-	key := lineKey{h.GetRevision(), r.GetWatchId(), h.GetRaftTerm(), r.GetFragment(), e.GetType(), newKVKey(e.GetKv()), newKVKey(e.GetPrevKv())}
+	return lineKey{
+		h.GetRevision(), r.GetWatchId(), h.GetRaftTerm(), r.GetFragment(), e.GetType(),
+		newKVKey(e.GetKv()), newKVKey(e.GetPrevKv()),
+	}, len(e.GetKv().GetValue()) >= largeLineBytes
+}
+
+// get returns the cached line of an event, or else calls marshal.
+func (l *lineCache) get(key lineKey, marshal func() ([]byte, error)) ([]byte, error) {
 	if text := l.lookup(&key); text != nil {
 		return text, nil
 	}
@@ -66,7 +82,7 @@ func (l *lineCache) get(m proto.Message, marshal func(proto.Message) ([]byte, er
 	if text := l.lookup(&key); text != nil {
 		return text, nil
 	}
-	text, err := marshal(m)
+	text, err := marshal()
 	if err == nil {
 		l.slot(&key).Store(&cachedLine{key, weak.Make(unsafe.SliceData(text)), len(text)})
 	}

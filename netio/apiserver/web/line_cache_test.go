@@ -7,8 +7,23 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 )
+
+// watchParts encodes a response as a watch stream does: its events are the second part.
+func watchParts(t *testing.T, r *pb.WatchResponse) (data mem.BufferSlice) {
+	head := proto.CloneOf(r)
+	head.Events = nil
+	for _, part := range []*pb.WatchResponse{head, {Events: r.Events}} {
+		wire, err := proto.Marshal(part)
+		if err != nil {
+			t.Fatal(err)
+		}
+		data = append(data, mem.SliceBuffer(wire))
+	}
+	return data
+}
 
 // Each watch has an answer of its own, and those that say the same share their text.
 func TestLines_TheSameLargeEventIsTextOnce(t *testing.T) {
@@ -20,16 +35,17 @@ func TestLines_TheSameLargeEventIsTextOnce(t *testing.T) {
 		return r
 	}
 	same := func(*pb.WatchResponse) {}
-	form := newJSONMarshaler()
+	var lines lineCache
 	text := func(r *pb.WatchResponse) []byte {
-		b, err := form.Marshal(map[string]any{"result": proto.Message(r)})
-		if err != nil {
+		d := &Delivery{response: responseText{lines: &lines}}
+		if err := d.Transcode(watchParts(t, r), new(pb.WatchResponse), true); err != nil {
 			t.Fatal(err)
 		}
-		if want, err := form.marshalLine(r); err != nil || string(want) != string(b) {
+		want, err := marshalResponse(r, true)
+		if err != nil || string(want) != string(d.response.text) {
 			t.Errorf("another answer than without sharing; error %v", err)
 		}
-		return b
+		return d.response.text
 	}
 	first := text(told(same))
 	for _, c := range []struct {
@@ -43,6 +59,10 @@ func TestLines_TheSameLargeEventIsTextOnce(t *testing.T) {
 		{"a former value", func(r *pb.WatchResponse) { r.Events[0].PrevKv = &mvccpb.KeyValue{Key: []byte("k"), ModRevision: 6} }, false},
 		{"another key", func(r *pb.WatchResponse) { r.Events[0].Kv.Key = []byte("l") }, false},
 		{"a lease", func(r *pb.WatchResponse) { r.Events[0].Kv.Lease = 5 }, false},
+		{"the first again", same, false},
+		{"a second event", func(r *pb.WatchResponse) {
+			r.Events = append(r.Events, &mvccpb.Event{})
+		}, false},
 		{"a small one", func(r *pb.WatchResponse) { r.Events[0].Kv.Value = nil }, false},
 	} {
 		if got := text(told(c.change)); (unsafe.SliceData(got) == unsafe.SliceData(first)) != c.shared {

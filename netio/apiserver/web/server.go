@@ -71,6 +71,7 @@ type Server struct {
 	log      *zap.Logger
 	grpc     GRPC
 	requests *requestlog.Log
+	lines    lineCache
 	main     *http.Server // of the client port
 	metrics  *http.Server // of --listen-metrics-urls
 

@@ -22,8 +22,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/detcd/detcd/netio/config"
@@ -107,13 +105,7 @@ func Start(ctx context.Context, c Config) (_ *Member, err error) {
 		m.stopWatch = &cancel
 		m.watching.Go(func() { m.watchBackup(watchCtx) })
 	}
-	m.client, err = clientv3.New(clientv3.Config{
-		Endpoints: []string{"http://embedded"},
-		DialOptions: []grpc.DialOption{
-			grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return inProcess.DialContext(ctx) }),
-		},
-	})
+	m.client, err = newClient(m.server.API, inProcess)
 	return m, err
 }
 

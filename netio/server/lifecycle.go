@@ -167,6 +167,15 @@ func (s *Server) Quarantine() {
 	}
 }
 
+// API returns the API server while the member serves clients, or else nil. A reopen replaces it, so
+// the caller must not keep it.
+func (s *Server) API() *apiserver.Server {
+	if current := s.current.Load(); current != nil && current.isReady() {
+		return current.apiServer
+	}
+	return nil
+}
+
 // ClientAddr returns the address of the first client listener, with the actual port if the URL has
 // port 0.
 func (s *Server) ClientAddr() net.Addr {

@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/node/api/frontend"
@@ -57,12 +56,9 @@ func newKVKey(kv *mvccpb.KeyValue) kvKey {
 // lineKeyOf returns the key of a watch response with one large event. It may decode data into m.
 func lineKeyOf(data mem.BufferSlice, m proto.Message) (_ lineKey, ok bool) {
 	r, ok := m.(*pb.WatchResponse)
-	if !ok || len(data) != 2 || data[1].Len() < largeLineBytes {
-		return lineKey{}, false
-	}
-	// The second part has the events. Decoding many small ones would be wasted.
-	_, _, firstBytes := protowire.ConsumeField(data[1].ReadOnlyData())
-	if firstBytes != data[1].Len() || frontend.DecodeResponse(data, r) != nil {
+	// Only such a response has more than two parts (watch.Response.Shared). The third is the kv.
+	if !ok || len(data) <= 2 || data[2].Len() < largeLineBytes ||
+		frontend.DecodeResponse(data, r) != nil {
 		return lineKey{}, false
 	}
 	e, h := r.GetEvents()[0], r.GetHeader()

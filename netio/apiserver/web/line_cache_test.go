@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"runtime"
 	"testing"
 	"unsafe"
@@ -11,7 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// watchParts encodes a response as a watch stream does: its events are the second part.
+// watchParts encodes a response as a watch stream does: its events are the second part, or a
+// single one is split around its key-values.
 func watchParts(t *testing.T, r *pb.WatchResponse) (data mem.BufferSlice) {
 	head := proto.CloneOf(r)
 	head.Events = nil
@@ -21,6 +23,18 @@ func watchParts(t *testing.T, r *pb.WatchResponse) (data mem.BufferSlice) {
 			t.Fatal(err)
 		}
 		data = append(data, mem.SliceBuffer(wire))
+	}
+	if len(r.Events) > 1 {
+		return data
+	}
+	rest := data[1].ReadOnlyData()
+	data = data[:1]
+	for _, kv := range []*mvccpb.KeyValue{r.Events[0].Kv, r.Events[0].PrevKv} {
+		if wire, _ := proto.Marshal(kv); len(wire) > 0 {
+			before, after, _ := bytes.Cut(rest, wire)
+			data = append(data, mem.SliceBuffer(before), mem.SliceBuffer(wire))
+			rest = after
+		}
 	}
 	return data
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/watch"
 )
 
 // lineOf returns the line of a call, or "".
@@ -80,6 +81,23 @@ func TestLog_Selects(t *testing.T) {
 		if !strings.Contains(line, c.want) || c.want == "" && line != "" {
 			t.Errorf("%s, %.100v: got %q, want %q", c.mode, c.message, line, c.want)
 		}
+	}
+}
+
+func TestSentWatch_CountsASharedEvent(t *testing.T) {
+	core, logged := observer.New(zap.InfoLevel)
+	l := New(&config.Member{RequestLog: "all", Logger: zap.New(core)})
+	c := l.Begin("/method", nil, "", time.Now())
+	c.requestWatch(&pb.WatchCreateRequest{Key: []byte("k")}, 1)
+	c.SentWatch([]watch.Response{
+		{Created: true},
+		{Events: make([]byte, 6), Shared: [][]byte{make([]byte, 9000)}},
+		{Canceled: true},
+	}, 0)
+	l.Flush()
+	line := string(logged.All()[logged.Len()-1].ContextMap()["call"].(json.RawMessage))
+	if !strings.Contains(line, `"response-bytes":9006`) {
+		t.Error(line)
 	}
 }
 

@@ -45,7 +45,7 @@ func (c *Call) SentWatch(responses []watch.Response, bytes int64) {
 			continue
 		}
 		w.revision = max(w.revision, r.Revision)
-		w.responseBytes += int64(len(r.Events))
+		w.responseBytes += int64(r.EventBytes())
 		if r.Large != nil { // it is sent alone
 			w.responseBytes += bytes
 		}

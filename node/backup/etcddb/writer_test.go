@@ -3,6 +3,7 @@ package etcddb_test
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -91,6 +92,50 @@ func TestWriter_TreesOfEverySize(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A leaf takes rows until it has little padding. bbolt must be able to split and free such leaves.
+func TestWriter_LeavesAreDenseAndWritable(t *testing.T) {
+	const rows = 200
+	for _, size := range []int{300, 2100, 4100, 8200} {
+		s := newStore(t, 1)
+		for i := range rows {
+			s.put(fmt.Sprint(i), bytes.Repeat([]byte{'v'}, size))
+		}
+		file := save(t, s.Publish(), 10000)
+		if limit := rows*(size+64)*17/16 + 64<<10; len(file) > limit {
+			t.Errorf("values of %d bytes: the file has %d, want at most %d", size, len(file), limit)
+		}
+		path := keep(t, file)
+		db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // as compactions do
+			err = errors.Join(err, db.Update(deleteEveryOtherRow))
+		}
+		err = errors.Join(err, db.Close())
+		file, readErr := os.ReadFile(path)
+		if err := errors.Join(err, readErr); err != nil {
+			t.Fatal(err)
+		}
+		if left := check(t, file)["key"]; left != rows/4 {
+			t.Errorf("values of %d bytes: %d rows are left", size, left)
+		}
+	}
+}
+
+func deleteEveryOtherRow(tx *bolt.Tx) error {
+	b := tx.Bucket([]byte("key"))
+	var keys [][]byte
+	err := b.ForEach(func(k, _ []byte) error {
+		keys = append(keys, k)
+		return nil
+	})
+	for i := 0; i < len(keys); i += 2 {
+		err = errors.Join(err, b.Delete(keys[i]))
+	}
+	return err
 }
 
 // Names have no limit but that of a request. Then a branch has few elements, and goes on for several pages.

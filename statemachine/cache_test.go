@@ -37,7 +37,7 @@ func (g *filedMachine) list(from, to int) (reads int) {
 		Key: fmt.Appendf(nil, "k%04d", from), RangeEnd: fmt.Appendf(nil, "k%04d", to),
 	})
 	if err == nil {
-		err = result.LoadPacked()
+		err = result.Load()
 	}
 	if err != nil || result.Len() != to-from {
 		g.t.Fatalf("the list of %d to %d fails, or is incomplete: %v", from, to, err)

@@ -138,6 +138,41 @@ func TestRange_UnpacksValuesAsItSendsThem(t *testing.T) {
 	}
 }
 
+// A slow client keeps a list's values alive after the cache has dropped them. So the list's
+// reservation must cover those that it takes from the cache, decoded.
+func TestRange_ReservesTheValuesThatItDecodes(t *testing.T) {
+	const residentBytes = 200 << 10
+	for _, limit := range []int64{0, 3 << 20, 64 << 20} {
+		s := newPackedStore(t)
+		s.Machine.TrimCache(limit)
+		for _, load := range []bool{false, true} {
+			all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
+			result, err := s.Machine.Publish().Range(all)
+			if err == nil && load { // fills the cache
+				err = result.Load()
+			}
+			reserved := result.Footprint(true).Bytes
+			if err := errors.Join(err, result.LoadPacked()); err != nil {
+				t.Fatal(err)
+			}
+			var decoded int64
+			for i := range result.Len() {
+				before := s.files.unpacked.Load()
+				kv, _ := result.AppendUnpacked(nil, i)
+				if s.files.unpacked.Load() == before {
+					decoded += int64(len(kv))
+				}
+			}
+			if decoded > reserved+residentBytes {
+				t.Errorf("cache of %d: it holds %d bytes, and reserves %d", limit, decoded, reserved)
+			}
+			if fits := limit > int64(result.Size()); result.Packed() == fits {
+				t.Errorf("cache of %d: packed: %v", limit, result.Packed())
+			}
+		}
+	}
+}
+
 // The disk is read before the answer begins, so its error reaches the client as what it is.
 func TestRange_NamesAPackedValueThatCannotBeRead(t *testing.T) {
 	s := newPackedStore(t)

@@ -19,6 +19,7 @@ func (r *RangeResult) Footprint(packed bool) Footprint {
 	if r.keysOnly || !r.external {
 		return f
 	}
+	packed = packed && !r.fitsCache()
 	f.Bytes += int64(len(r.versions)) * loadBytes
 	for _, v := range r.versions {
 		size, loaded := v.Size(), r.store.LoadedBytes(v, packed)

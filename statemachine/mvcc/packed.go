@@ -7,6 +7,16 @@ import "cmp"
 // All disk reads happen first. A disk error is therefore known before the response starts, and a
 // slow client pins no view.
 
+// fitsCache reports whether LoadPacked decodes all values, so that the cache can serve the next
+// list. It decides once, as the cache's limit may change between Footprint and LoadPacked.
+func (r *RangeResult) fitsCache() bool {
+	if !r.measured {
+		r.measured = true
+		r.cacheable = int64(r.Size()) <= r.store.CacheLimit()
+	}
+	return r.cacheable
+}
+
 // LoadPacked is like Load, but may leave values compressed; see Packed.
 func (r *RangeResult) LoadPacked() (err error) {
 	if r.keysOnly || !r.external {
@@ -14,7 +24,7 @@ func (r *RangeResult) LoadPacked() (err error) {
 	}
 	loaded := make([][]byte, len(r.versions))
 	r.loaded = &loaded
-	r.packed, err = r.store.LoadPacked(r.versions, loaded, r.pacer.spendValue)
+	r.packed, err = r.store.LoadPacked(r.versions, loaded, r.fitsCache(), r.pacer.spendValue)
 	return cmp.Or(r.pacer.Err(), err)
 }
 

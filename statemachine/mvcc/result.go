@@ -39,6 +39,8 @@ type RangeResult struct {
 	More     bool // the limit has excluded some keys
 	packed   bool // some elements of loaded are compressed; see LoadPacked
 	keysOnly bool
+	// cacheable is the result of fitsCache, if measured is set.
+	measured, cacheable bool
 	// unsorted is the request while the versions remain to be sorted by value and truncated.
 	unsorted *pb.RangeRequest
 	single   [1]*store.Version // backs versions for a single key

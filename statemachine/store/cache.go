@@ -187,6 +187,9 @@ func (s *Store) TrimCache(limit int64) {
 	}
 }
 
+// CacheLimit returns the limit of the last TrimCache. Any goroutine may call it.
+func (s *Store) CacheLimit() int64 { return s.external.cache.limit.Load() }
+
 // CachedBytes returns the memory that the cache takes. Any goroutine may call it.
 func (s *Store) CachedBytes() int64 { return s.external.cache.bytes.Load() }
 

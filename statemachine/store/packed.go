@@ -10,10 +10,11 @@ import (
 var markLeftPacked = mark.Rare("a value of a large response stays compressed until it is sent")
 
 // LoadPacked sets bodies[i] to the key-value of each external versions[i], until proceed is false.
-// It may wait for the disk. packed reports whether some are still compressed, as the cache has no
-// space for them; those are shorter than their version's Size. firstErr is a ValueError.
+// It may wait for the disk. Unless decode is set, compressed values bypass the cache and stay
+// compressed, so that the bodies take no more than their LoadedBytes. packed reports whether there
+// are any; they are shorter than their version's Size. firstErr is a ValueError.
 func (s *Store) LoadPacked(
-	versions []*Version, bodies [][]byte, proceed func(*Version) bool,
+	versions []*Version, bodies [][]byte, decode bool, proceed func(*Version) bool,
 ) (packed bool, firstErr error) {
 	ext := &s.external
 	var pieces []indexedExtent
@@ -22,7 +23,9 @@ func (s *Store) LoadPacked(
 		if handle == nil {
 			continue
 		}
-		bodies[i] = ext.inMemory(handle, fillCache)
+		if decode || !s.compressed(v) {
+			bodies[i] = ext.inMemory(handle, fillCache)
+		}
 		if bodies[i] == nil {
 			loc := ext.slot(handle.slot).loadInto(new(valueLocation))
 			pieces = append(pieces, indexedExtent{loc.extent, i})
@@ -37,7 +40,7 @@ func (s *Store) LoadPacked(
 		if !proceed(v) {
 			break
 		}
-		body, err := s.loadPacked(v)
+		body, err := s.loadPacked(v, decode)
 		bodies[p.index] = body
 		packed = packed || err == nil && len(body) < v.Size()
 		firstErr = cmp.Or(firstErr, err)
@@ -46,10 +49,16 @@ func (s *Store) LoadPacked(
 	return packed, firstErr
 }
 
-// loadPacked is like Whole, but leaves a compressed value compressed if it cannot be cached.
-func (s *Store) loadPacked(v *Version) ([]byte, error) {
+// compressed reports whether an external version is only in a file, and compressed there.
+func (s *Store) compressed(v *Version) bool {
+	stored := s.LoadedBytes(v, true)
+	return stored > 0 && stored < v.Size()
+}
+
+// loadPacked is like Whole, but leaves a compressed value compressed unless decode is set.
+func (s *Store) loadPacked(v *Version, decode bool) ([]byte, error) {
 	ext := &s.external
-	if ext.cache.hasSpace(v.Size()) {
+	if decode || !s.compressed(v) {
 		return s.Whole(v)
 	}
 	body, err := ext.readWith(ext.Files.ReadPacked, v.handle().slot, peekCache)

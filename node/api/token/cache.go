@@ -14,6 +14,9 @@ import (
 // must still check at each use.
 type tokenCache[T any] struct {
 	buckets [1024]atomic.Pointer[cacheEntry[T]]
+	// shared applies maxEntriesPerUser to all users together, which bounds the whole cache. It is
+	// for tokens that an eviction cannot shorten.
+	shared bool
 }
 
 // cacheEntry is one token. Only lastUsed changes.
@@ -66,7 +69,7 @@ func (c *tokenCache[T]) add(
 		old := bucket.Load()
 		head := &cacheEntry[T]{token: token, terms: terms, caller: caller}
 		head.lastUsed.Store(now.Unix())
-		evicted := old.evictionCandidate(caller.User)
+		evicted := c.evictionCandidate(old, caller.User)
 		for e := old; e != nil; e = e.next {
 			last := e.lastUsed.Load()
 			if e != evicted && e.token != token && now.Sub(time.Unix(last, 0)) <= ttl {
@@ -84,10 +87,10 @@ func (c *tokenCache[T]) add(
 
 // evictionCandidate returns the user's least recently used token in the list that starts at e, or
 // nil if the user is below maxEntriesPerUser.
-func (e *cacheEntry[T]) evictionCandidate(user string) (oldest *cacheEntry[T]) {
+func (c *tokenCache[T]) evictionCandidate(e *cacheEntry[T], user string) (oldest *cacheEntry[T]) {
 	n := 0
 	for ; e != nil; e = e.next {
-		if e.caller.User == user {
+		if c.shared || e.caller.User == user {
 			n++
 			if oldest == nil || e.lastUsed.Load() < oldest.lastUsed.Load() {
 				oldest = e

@@ -80,6 +80,7 @@ func NewJWT(o JWTOptions, now func() time.Time) (*JWT, error) {
 	}
 	j.parser = jwt.NewParser(jwt.WithValidMethods([]string{o.Method}), jwt.WithTimeFunc(now))
 	j.validator = jwt.NewValidator(jwt.WithTimeFunc(now))
+	j.cache.shared = true
 	return j, nil
 }
 

@@ -141,3 +141,29 @@ func TestRange_AllocatesOnlyItsResult(t *testing.T) {
 		t.Errorf("%v allocations", allocs)
 	}
 }
+
+// Keys are often created in key order, and clients ask for the first or the last few.
+func TestRange_ALimitComparesOrderedKeysOnce(t *testing.T) {
+	const keys, limit = 5000, 100
+	ks := New(store.New())
+	for i := range keys {
+		put(ks, fmt.Sprintf("k%04d", i), "")
+		ks.Commit()
+	}
+	v := ks.Publish()
+	for order, first := range map[pb.RangeRequest_SortOrder]string{
+		pb.RangeRequest_ASCEND: "k0000", pb.RangeRequest_DESCEND: "k4999",
+	} {
+		pacer := &Pacer{Poller: neverPolled{}, Interval: math.MaxInt64}
+		rd := v.Paced(pacer)
+		res, err := rd.Range(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"),
+			Limit: limit, SortTarget: pb.RangeRequest_CREATE, SortOrder: order})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := string(res.KeyValue(0).Key)
+		if visits := pacer.work / visitBytes; visits > keys*7/2 || got != first {
+			t.Errorf("%v: finds %s in %d visits", order, got, visits)
+		}
+	}
+}

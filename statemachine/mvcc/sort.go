@@ -78,7 +78,13 @@ func inKeyOrder(req *pb.RangeRequest) bool {
 // another element; only the sort can then choose between them.
 func selectFirst(data sort.Interface, n int) (indexes []int, ok bool) {
 	best := make([]int, 0, n+1) // the extra one reveals a tie at the limit
+	// Keys are often nearly in order already. From the wrong end, each would displace another.
+	last := data.Len() - 1
+	backwards := data.Less(last-last/4, last/4)
 	for i := range data.Len() {
+		if backwards {
+			i = last - i
+		}
 		if len(best) > n {
 			if !data.Less(i, best[n]) {
 				continue

@@ -39,6 +39,10 @@ type grantGeneration struct {
 	changes uint64
 	ranges  atomic.Int64 // in all entries
 	missed  atomic.Int64 // see missFactor
+	// debt is the ranges that merges have read, less the roles that checks have visited since. No
+	// merge starts while it is positive. A change empties the cache, so frequent changes would
+	// otherwise make each check a merge.
+	debt    atomic.Int64
 	buckets [256]atomic.Pointer[mergedGrants]
 }
 
@@ -73,7 +77,12 @@ func (c *grantCache) find(t *tables, user string, roles int) *grants {
 		}
 		return nil
 	}
-	m := t.mergeGrants(user)
+	if g.debt.Load() > 0 {
+		g.debt.Add(-int64(roles))
+		return nil
+	}
+	m, cost := t.mergeGrants(user)
+	g.debt.Add(int64(cost))
 	m.next = first
 	// If another goroutine has changed the bucket meanwhile, the next check merges again.
 	added := bucket.CompareAndSwap(first, m)
@@ -99,7 +108,8 @@ func (c *grantCache) generation(changes uint64) *grantGeneration {
 	}
 }
 
-func (t *tables) mergeGrants(name string) *mergedGrants {
+// mergeGrants also returns the number of ranges that it has read.
+func (t *tables) mergeGrants(name string) (m *mergedGrants, cost int) {
 	u, _ := t.users.Get(user{name: name})
 	var read, write []auth.Range
 	t.eachGrants(u.roles, func(g *grants) bool {
@@ -107,5 +117,6 @@ func (t *tables) mergeGrants(name string) *mergedGrants {
 		write = append(write, g.write...)
 		return true
 	})
-	return &mergedGrants{user: u.name, grants: grants{auth.Join(read), auth.Join(write)}}
+	m = &mergedGrants{user: u.name, grants: grants{auth.Join(read), auth.Join(write)}}
+	return m, len(read) + len(write)
 }

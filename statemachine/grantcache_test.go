@@ -154,3 +154,34 @@ func TestLeaseKeys_ShareOneAllocation(t *testing.T) {
 		t.Errorf("%d keys, the second is %q", len(keys), keys[1])
 	}
 }
+
+// Any change of a user empties the cache, and the next puts refill it while all writes wait. So
+// merging must not cost much more than the visits that it replaces.
+func TestGrantCache_RefillsInProportionToTheChecks(t *testing.T) {
+	const users, roles, permissions = 100, 5, 1000
+	m := withRoles(users, roles)
+	var list []permission
+	for i := range permissions {
+		list = append(list, permission{kind: authpb.WRITE, key: fmt.Sprint("k", i)})
+	}
+	m.roles.Put(newRole("0000", list))
+	merged := func(checks int) (n int) {
+		for i := range checks {
+			a := m.access(logentry.Caller{User: fmt.Sprint(i % users)})
+			allowed(t, "a put", a.Write([]byte("k0"), nil))
+		}
+		g := m.merged.current.Load()
+		for i := range g.buckets {
+			for e := g.buckets[i].Load(); e != nil; e = e.next {
+				n++
+			}
+		}
+		return n
+	}
+	if n := merged(users); n > 1 {
+		t.Errorf("%d checks have merged %d ranges", users, n*permissions)
+	}
+	if n := merged(2 * users * permissions / roles); n < users/2 {
+		t.Errorf("only %d of %d busy users are merged", n, users)
+	}
+}

@@ -104,6 +104,18 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
       - run: make sweep
+  # Each night draws a new seed. A failed call or unequal results fail the job, a poor ratio does not.
+  features:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - run: make -s bench-features | tee features.txt
+        shell: bash # with pipefail
+      - if: always()
+        run: (echo '```'; cat features.txt; echo '```') >> "$GITHUB_STEP_SUMMARY"
   displays:
     runs-on: ubuntu-latest
     timeout-minutes: 60

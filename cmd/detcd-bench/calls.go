@@ -25,11 +25,11 @@ func (callsLoad) kind() string              { return "calls" }
 func (l callsLoad) duration() time.Duration { return l.calls.warmUp + l.calls.measure }
 func (l callsLoad) label() string {
 	text := fmt.Sprintf("%s, %d B, %d %s clients/%d connections%v", l.calls.op,
-		l.calls.keys.valueBytes, l.calls.clients, l.client, l.calls.conns, l.cond)
+		l.calls.keys.values.bytes, l.calls.clients, l.client, l.calls.conns, l.cond)
 	if l.calls.rate > 0 {
 		text += fmt.Sprintf(", %d/s", l.calls.rate)
 	}
-	return text
+	return text + l.calls.keys.values.suffix()
 }
 
 func (l callsLoad) conditions() conditions { return l.cond }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -75,15 +76,14 @@ func encode(t *testing.T, m proto.Message) []byte {
 var encodedDialers = map[string]dialer{"raw": dialRaw, "grpc": dialGRPC}
 
 func TestParseRequest_ReadsWhatTheLoadsSend(t *testing.T) {
-	key, value, serializable, err := parseRequest(
+	key, value, err := parseRequest(
 		encode(t, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}))
-	if string(key) != "k" || string(value) != "v" || serializable || err != nil {
-		t.Errorf("put: %q, %q, %v, %v", key, value, serializable, err)
+	if string(key) != "k" || string(value) != "v" || err != nil {
+		t.Errorf("put: %q, %q, %v", key, value, err)
 	}
-	key, _, serializable, err = parseRequest(
-		encode(t, &pb.RangeRequest{Key: []byte("k"), Serializable: true}))
-	if string(key) != "k" || !serializable || err != nil {
-		t.Errorf("range: %q, %v, %v", key, serializable, err)
+	key, _, err = parseRequest(encode(t, &pb.RangeRequest{Key: []byte("k")}))
+	if string(key) != "k" || err != nil {
+		t.Errorf("range: %q, %v", key, err)
 	}
 }
 
@@ -177,9 +177,9 @@ func TestCaller_ContextEndsAHangingCall(t *testing.T) {
 
 func TestLoad_Measures(t *testing.T) {
 	addr := serveFake(t, &fakeServer{stored: []*mvccpb.KeyValue{{Value: make([]byte, 256)}}})
-	for _, kind := range []op{opPut, opLinearizable, opSerializable} {
+	for _, kind := range []op{opPut, opLinearizable} {
 		for _, clients := range []int{1, 8} {
-			l := load{op: kind, clients: clients, conns: max(1, clients/4), keys: keySpec{space: 10, valueBytes: 256}, measure: 50 * time.Millisecond}
+			l := load{op: kind, clients: clients, conns: max(1, clients/4), keys: keySpec{space: 10, values: valueSpec{bytes: 256}}, measure: 50 * time.Millisecond}
 			cpu := time.Duration(0)
 			r, err := l.run(t.Context(), dialRaw, []string{addr}, func() (time.Duration, time.Duration, uint64, error) {
 				cpu += time.Second
@@ -194,7 +194,7 @@ func TestLoad_Measures(t *testing.T) {
 
 func TestLoad_CountsWhatFails(t *testing.T) {
 	_, addr := serveEcho(t) // its Range answers hold no value
-	l := load{op: opLinearizable, clients: 2, conns: 1, keys: keySpec{space: 10, valueBytes: 256}, measure: 20 * time.Millisecond}
+	l := load{op: opLinearizable, clients: 2, conns: 1, keys: keySpec{space: 10, values: valueSpec{bytes: 256}}, measure: 20 * time.Millisecond}
 	r, err := l.run(t.Context(), dialRaw, []string{addr}, func() (a, b time.Duration, c uint64, err error) { return })
 	if err != nil || r.errors == 0 || r.requests != 0 || !strings.Contains(r.firstErr, "holds no value") {
 		t.Errorf("%+v, %v", r, err)
@@ -203,8 +203,9 @@ func TestLoad_CountsWhatFails(t *testing.T) {
 
 func TestRequests_DecodeToWhatTheLoadSays(t *testing.T) {
 	var next atomic.Uint64
-	l := load{op: opPut, keys: keySpec{space: 3, sequential: true, valueBytes: 256}}
+	l := load{op: opPut, keys: keySpec{space: 3, sequential: true, values: valueSpec{bytes: 256}}}
 	request := l.newRequestEncoder(&next)
+	seen := map[string]bool{}
 	for i := range 5 {
 		var put pb.PutRequest
 		if err := proto.Unmarshal(request(), &put); err != nil {
@@ -213,10 +214,14 @@ func TestRequests_DecodeToWhatTheLoadSays(t *testing.T) {
 		if string(put.Key) != string(keyAt((i+1)%3)) || len(put.Value) != 256 {
 			t.Errorf("request %d: key %x, %d bytes", i, put.Key, len(put.Value))
 		}
+		if seen[string(put.Value)] || !bytes.Contains(put.Value, []byte("ConfigMap")) {
+			t.Errorf("request %d has no new object: %q", i, put.Value)
+		}
+		seen[string(put.Value)] = true
 	}
-	l.op = opSerializable
+	l.op = opLinearizable
 	var get pb.RangeRequest
-	if err := proto.Unmarshal(l.newRequestEncoder(&next)(), &get); err != nil || !get.Serializable || len(get.Key) != keyBytes {
+	if err := proto.Unmarshal(l.newRequestEncoder(&next)(), &get); err != nil || len(get.Key) != keyBytes {
 		t.Errorf("range: %v, %v", &get, err)
 	}
 }

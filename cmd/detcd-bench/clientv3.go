@@ -32,7 +32,7 @@ type clientV3Caller struct{ client *clientv3.Client }
 func (c clientV3Caller) call(
 	ctx context.Context, _ int, method string, request []byte,
 ) (n int, _ error) {
-	key, value, serializable, err := parseRequest(request)
+	key, value, err := parseRequest(request)
 	if err != nil {
 		return 0, err
 	}
@@ -40,11 +40,7 @@ func (c clientV3Caller) call(
 		_, err := c.client.Put(ctx, string(key), string(value))
 		return 0, err
 	}
-	var options []clientv3.OpOption
-	if serializable {
-		options = append(options, clientv3.WithSerializable())
-	}
-	response, err := c.client.Get(ctx, string(key), options...)
+	response, err := c.client.Get(ctx, string(key))
 	if err != nil {
 		return 0, err
 	}
@@ -58,22 +54,20 @@ func (c clientV3Caller) close() { c.client.Close() }
 
 // parseRequest reads an encoded PutRequest or RangeRequest without copying it, which would cost the
 // load generator CPU time that no real client spends.
-func parseRequest(b []byte) (key, value []byte, serializable bool, _ error) {
-	const keyField, valueField, serializableField = 1, 2, 7
+func parseRequest(b []byte) (key, value []byte, _ error) {
+	const keyField, valueField = 1, 2
 	for len(b) > 0 {
 		field, kind, n := protowire.ConsumeField(b)
 		if n < 0 {
-			return nil, nil, false, fmt.Errorf("parse a request: %w", protowire.ParseError(n))
+			return nil, nil, fmt.Errorf("parse a request: %w", protowire.ParseError(n))
 		}
 		switch content := b[protowire.SizeTag(field):n]; {
 		case field == keyField && kind == protowire.BytesType:
 			key, _ = protowire.ConsumeBytes(content)
 		case field == valueField && kind == protowire.BytesType:
 			value, _ = protowire.ConsumeBytes(content)
-		case field == serializableField:
-			serializable = true
 		}
 		b = b[n:]
 	}
-	return key, value, serializable, nil
+	return key, value, nil
 }

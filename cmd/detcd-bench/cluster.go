@@ -198,6 +198,18 @@ func (c *cluster) usage() (cpu time.Duration, rss uint64, err error) {
 	return cpu, rss, nil
 }
 
+// exactCPU returns the total CPU time of the members, more exactly than usage.
+func (c *cluster) exactCPU() (sum time.Duration, _ error) {
+	for _, pid := range c.pids() {
+		cpu, err := exactCPU(pid)
+		if err != nil {
+			return 0, err
+		}
+		sum += cpu
+	}
+	return sum, nil
+}
+
 // pids returns the members' process ids.
 func (c *cluster) pids() []int {
 	var pids []int

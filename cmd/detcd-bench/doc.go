@@ -3,7 +3,7 @@
 // Both run on loopback ports with the same flags. They alternate round by round, so that background
 // activity on the machine affects both (run.go). -ops selects the workloads:
 //
-//   - put, lrange, srange: unary calls in a loop (calls.go, load.go)
+//   - put, lrange: unary calls in a loop (calls.go, load.go)
 //   - backups: puts on detcd with and without --backup-to; not a default (backups.go)
 //   - shadow: puts on etcd with a shadow and with a watcher; not a default (shadow.go)
 //   - steady: a mixed load at a fixed rate; not a default (steady.go)
@@ -12,14 +12,16 @@
 //   - failover: a killed or frozen leader (failover.go)
 //   - store: memory, snapshot time and restart time by store size (store.go)
 //   - kube, beats: Kubernetes objects and node heartbeats (kube.go, heartbeats.go)
-//   - idle: the CPU time of members without clients; not a default (idle.go)
+//   - features: the CPU time of every feature; must be the only workload (features.go)
 //   - size: the maintenance of large stores; must be the only workload (size.go)
 //   - gray: a matrix of faults and clients, in namespaces; must be the only workload (gray.go)
 //
 // The workloads check the responses: a dropped event, a lost lease or a missing key fails the run.
 //
+// Values are Kubernetes objects, unless -random-values is set (values.go).
+//
 // -report measures the figures of docs/benchmarks.md, and writes them there, into the README and
-// into the table of docs/sizing.md (page.go).
+// into the table of docs/sizing.md (page.go). -tables selects some of them.
 //
 // The load generator writes gRPC's HTTP/2 frames itself (rawclient.go, rawstream.go) and decodes
 // only the response fields that it needs (scan.go). It shares the cores with the servers, and a

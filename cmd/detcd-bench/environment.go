@@ -55,6 +55,12 @@ func (e environment) markdown() string {
 		"- **Disk**: %s.\n", commit, e.etcdVersion, e.machine, e.loadAverage, e.disk)
 }
 
+// caption is markdown as one line, below a table.
+func (e environment) caption() string {
+	return fmt.Sprintf("*Commit %s and etcd %s. %s, load average %s. Disk: %s.*\n",
+		e.commit, e.etcdVersion, e.machine, e.loadAverage, e.disk)
+}
+
 // procField returns the value of a "name: value" line in a file of /proc, or the first line if name
 // is empty.
 func procField(file, name string) string {

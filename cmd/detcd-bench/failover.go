@@ -41,7 +41,7 @@ func (l failoverLoad) label() string {
 }
 
 func (failoverLoad) prepare(ctx context.Context, c *cluster) error {
-	return c.preload(ctx, keySpec{space: 100, valueBytes: 100})
+	return c.preload(ctx, keySpec{space: 100, values: valueSpec{bytes: 100}})
 }
 
 func (l failoverLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {

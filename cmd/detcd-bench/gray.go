@@ -58,6 +58,7 @@ func (o options) grayJobs() (jobs []job, _ error) {
 				return nil, fmt.Errorf("-gray-faults: no fault %q; want %s", name, grayFaultNames())
 			}
 			l := grayLoad{fault: grayFaults[i], heavy: level == "heavy", clients: clients}
+			l.randomValues = o.keys.values.random
 			l.measure = max(cmp.Or(o.gray.measure, measure), l.fault.minMeasure)
 			if l.heavy || l.fault.bulk.callers == 0 {
 				jobs = append(jobs, job{workload: l, members: 3, withoutEtcd: l.fault.coldReads})

@@ -25,16 +25,17 @@ const (
 // grayWarmUp lets the clients connect to all their endpoints before the fault.
 const grayWarmUp = time.Second
 
-// coldKeys are too large for detcd to keep in memory.
-var coldKeys = keySpec{space: 3000, valueBytes: 8 << 10}
+// The cold keys are too large for detcd to keep in memory.
+const coldKeys, coldValueBytes = 3000, 8 << 10
 
 // grayLoad is a row of the matrix: it measures how one fault, at one load, affects the clients of
 // three members.
 type grayLoad struct {
-	fault   grayFault
-	heavy   bool
-	clients []string // keys of grayClients
-	measure time.Duration
+	fault        grayFault
+	heavy        bool
+	clients      []string // keys of grayClients
+	measure      time.Duration
+	randomValues bool
 	// These are nil outside the process of a trial. run fills result.
 	hosts  *hosts
 	result *grayResult
@@ -44,6 +45,10 @@ func (grayLoad) kind() string              { return "gray" }
 func (l grayLoad) label() string           { return l.fault.name + ", " + l.level() }
 func (l grayLoad) duration() time.Duration { return l.measure }
 func (l grayLoad) conditions() conditions  { return conditions{hosts: l.hosts} }
+
+func (l grayLoad) values(bytes int) valueSpec {
+	return valueSpec{bytes: bytes, random: l.randomValues}
+}
 
 // level returns the row's value of -gray-loads.
 func (l grayLoad) level() string {
@@ -69,7 +74,8 @@ func (l grayLoad) leader() int {
 
 func (l grayLoad) prepare(ctx context.Context, c *cluster) error {
 	if l.fault.coldReads {
-		if err := c.preload(ctx, coldKeys); err != nil {
+		cold := keySpec{space: coldKeys, values: l.values(coldValueBytes)}
+		if err := c.preload(ctx, cold); err != nil {
 			return err
 		}
 	}

@@ -66,6 +66,7 @@ func writeGrayPages(root string, env environment, rows []grayRow) error {
 		}
 	}
 	machine, _, _ := strings.Cut(env.markdown(), "- **Disk**") // the members use tmpfs
+	machine += "- **Values**: Kubernetes objects.\n"
 	summary := graySummary(rows)
 	results := machine + "\n" + table + "\n" + summary
 	section := machine + grayTotals(summary) + "\n" + headlinesHeader + headline

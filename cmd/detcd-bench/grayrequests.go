@@ -63,9 +63,9 @@ func (t *grayTrial) sendRequests(ctx context.Context, name string, client grayCl
 		key := fmt.Sprint("k/", rand.N(1000))
 		var value string
 		if n%2 == 0 {
-			value = randomValue(pace.valueBytes)
+			value = string(t.values(pace.valueBytes).next())
 		} else if t.fault.coldReads {
-			key = string(keyAt(rand.N(coldKeys.space)))
+			key = string(keyAt(rand.N(coldKeys)))
 		}
 		t.send(ctx, name, client, due, key, value)
 	})
@@ -137,7 +137,7 @@ func (t *grayTrial) startBulkLoad(ctx context.Context) error {
 	if t.fault.extraPuts > 0 {
 		interval := time.Second / time.Duration(t.fault.extraPuts)
 		go atIntervals(ctx, time.Now(), interval, func(int, time.Time) {
-			_, _ = client.put(ctx, "extra", randomValue(256)) // only there to load the disks
+			_, _ = client.put(ctx, "extra", string(t.values(256).next())) // only there to load the disks
 		})
 	}
 	bulk := t.bulk()
@@ -150,7 +150,7 @@ func (t *grayTrial) startBulkLoad(ctx context.Context) error {
 			var value string
 			if (caller+n)%2 == 0 {
 				key = fmt.Sprint("bulk/", caller)
-				value = randomValue(bulk.valueBytes)
+				value = string(t.values(bulk.valueBytes).next())
 			}
 			ok := t.send(ctx, bulkClient, client, due, key, value)
 			if !ok {
@@ -169,10 +169,4 @@ func (t *grayTrial) startBulkLoad(ctx context.Context) error {
 		}()
 	}
 	return nil
-}
-
-func randomValue(size int) string {
-	value := make([]byte, size)
-	fillValue(value)
-	return string(value)
 }

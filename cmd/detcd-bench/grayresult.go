@@ -11,7 +11,7 @@ import (
 )
 
 // grayVersion invalidates saved results. Increment it after a change of a fault or a client.
-const grayVersion = 2
+const grayVersion = 3
 
 // The keys of grayResult.Checks.
 const (
@@ -88,7 +88,7 @@ func (r grayResult) figures() []figure {
 // only: a new build never reuses results, and a measured build can become the baseline.
 func (o options) resultKey(c contender) (string, error) {
 	hash := sha256.New()
-	fmt.Fprintln(hash, grayVersion, o.gray.clients, o.serverFlags)
+	fmt.Fprintln(hash, grayVersion, o.gray.clients, o.serverFlags, o.keys.values.random)
 	binaries := []string{c.binary}
 	if c.name == nameMixed {
 		fmt.Fprintln(hash, o.mixed.member)

@@ -34,11 +34,11 @@ func outgrowDisk(ctx context.Context, t *grayTrial) error {
 	if err := leaveSpace(scarceSpace, sickMember)(ctx, t); err != nil {
 		return err
 	}
-	sleep(ctx, 2*time.Second) // the member must notice before the writes begin
-	const valueBytes = 1 << 20
+	sleep(ctx, 2*time.Second)                         // the member must notice before the writes begin
+	values := valueSpec{bytes: 1 << 20, random: true} // compressed ones would fit
 	leader := plainClient{t.members[t.leader()]}
-	for i := range backlogBytes / valueBytes {
-		_, err := leader.put(ctx, fmt.Sprint("backlog/", i), randomValue(valueBytes))
+	for i := range backlogBytes / values.bytes {
+		_, err := leader.put(ctx, fmt.Sprint("backlog/", i), string(values.next()))
 		if err != nil {
 			t.log.Printf("a put of the backlog failed: %v", err)
 		}

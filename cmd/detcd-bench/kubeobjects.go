@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -57,14 +59,21 @@ func (k kubeKind) object(i, version int) []byte {
 	case kubeLease:
 		return encodeObject("coordination.k8s.io/v1", "Lease", newLease(rng, i, version))
 	case kubeNode:
-		return encodeObject("v1", "Node", newNode(rng, i, version))
+		return encodeObject("v1", "Node", newNode(rng, i, version, 0))
 	case kubePod:
-		return encodeObject("v1", "Pod", newPod(rng, i, version))
+		return encodeObject("v1", "Pod", newPod(rng, i, version, 0))
 	}
 	return encodeObject("v1", "Event", newEvent(rng, i, version))
 }
 
-func encodeObject(version, kind string, object interface{ Marshal() ([]byte, error) }) []byte {
+// kubeObject is a Kubernetes type with metadata.
+type kubeObject interface {
+	meta.Object
+	schema.ObjectKind
+	Marshal() ([]byte, error)
+}
+
+func encodeObject(version, kind string, object kubeObject) []byte {
 	raw, err := object.Marshal()
 	if err == nil {
 		unknown := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: version, Kind: kind}, Raw: raw}
@@ -138,7 +147,8 @@ func newLease(rng *rand.Rand, i, version int) *coordination.Lease {
 	}
 }
 
-func newNode(rng *rand.Rand, i, version int) *core.Node {
+// newNode draws the number of images if it is 0.
+func newNode(rng *rand.Rand, i, version, images int) *core.Node {
 	n := &core.Node{ObjectMeta: meta.ObjectMeta{Name: nodeName(i), UID: randomUID(rng), CreationTimestamp: versionTime(0),
 		Labels: map[string]string{
 			"kubernetes.io/hostname": nodeName(i), "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64",
@@ -161,7 +171,7 @@ func newNode(rng *rand.Rand, i, version int) *core.Node {
 		n.Status.Conditions = append(n.Status.Conditions, core.NodeCondition{Type: core.NodeConditionType(condition), Status: "False", Reason: "KubeletHas" + condition,
 			Message: "kubelet has no " + condition, LastHeartbeatTime: versionTime(version), LastTransitionTime: versionTime(0)})
 	}
-	for range randomSkewed(rng, 70, 290) {
+	for range cmp.Or(images, randomSkewed(rng, 70, 290)) {
 		repository := fmt.Sprintf("%s/%s/%s-%s", registryName, kubeTeams[rng.IntN(len(kubeTeams))], kubeApps[rng.IntN(len(kubeApps))], randomHex(rng, 4))
 		n.Status.Images = append(n.Status.Images, core.ContainerImage{SizeBytes: rng.Int64N(1 << 30),
 			Names: []string{repository + "@sha256:" + randomHex(rng, 64), fmt.Sprintf("%s:v%d.%d.%d-%s", repository, rng.IntN(9), rng.IntN(30), rng.IntN(90), randomHex(rng, 8))}})
@@ -169,7 +179,8 @@ func newNode(rng *rand.Rand, i, version int) *core.Node {
 	return n
 }
 
-func newPod(rng *rand.Rand, i, version int) *core.Pod {
+// newPod draws the number of environment variables if it is 0.
+func newPod(rng *rand.Rand, i, version, envVars int) *core.Pod {
 	app, team := kubeApps[i%len(kubeApps)], kubeTeams[i%len(kubeTeams)]
 	p := &core.Pod{ObjectMeta: meta.ObjectMeta{Name: fmt.Sprintf("%s-%06d", app, i), Namespace: fmt.Sprintf("team-%02d", i%40), UID: randomUID(rng), CreationTimestamp: versionTime(0),
 		Labels:          map[string]string{"app.kubernetes.io/name": app, "app.kubernetes.io/part-of": team, "pod-template-hash": randomHex(rng, 10)},
@@ -177,13 +188,14 @@ func newPod(rng *rand.Rand, i, version int) *core.Pod {
 		OwnerReferences: []meta.OwnerReference{{APIVersion: "apps/v1", Kind: "ReplicaSet", Name: app + "-" + randomHex(rng, 10), UID: randomUID(rng)}},
 	}}
 	var paths []string
-	containers, envVars := 1+rng.IntN(3), randomSkewed(rng, 38, 200)
+	containers := 1 + rng.IntN(3)
+	envVars = cmp.Or(envVars, randomSkewed(rng, 38, 200))
 	for c := range containers {
 		container := core.Container{Name: fmt.Sprintf("%s-%d", app, c), Image: fmt.Sprintf("%s/%s/%s@sha256:%s", registryName, team, app, randomHex(rng, 64)),
 			Resources: core.ResourceRequirements{Requests: core.ResourceList{"cpu": resource.MustParse("250m"), "memory": resource.MustParse("512Mi")}}}
 		for e := range envVars / containers {
 			name := fmt.Sprintf("%s_%s_SETTING_%d", strings.ToUpper(team), strings.ToUpper(app), e)
-			container.Env = append(container.Env, core.EnvVar{Name: name, Value: fmt.Sprintf("http://%s.team-%02d.svc.cluster.local:8080/%s", kubeApps[rng.IntN(len(kubeApps))], rng.IntN(40), randomHex(rng, 12))})
+			container.Env = append(container.Env, core.EnvVar{Name: name, Value: serviceURL(rng)})
 			paths = append(paths, fmt.Sprintf(`spec.containers.k:{\"name\":\"%s\"}.env.k:{\"name\":\"%s\"}.value`, container.Name, name))
 		}
 		container.VolumeMounts = []core.VolumeMount{{Name: "config", MountPath: "/etc/" + app, ReadOnly: true}, {Name: "token", MountPath: "/var/run/secrets/kubernetes.io/serviceaccount", ReadOnly: true}}
@@ -201,6 +213,29 @@ func newPod(rng *rand.Rand, i, version int) *core.Pod {
 		p.Status.Conditions = append(p.Status.Conditions, core.PodCondition{Type: condition, Status: core.ConditionTrue, LastTransitionTime: versionTime(version)})
 	}
 	return p
+}
+
+func newConfigMap(rng *rand.Rand, i, settings int) *core.ConfigMap {
+	app := kubeApps[i%len(kubeApps)]
+	c := &core.ConfigMap{Data: map[string]string{}, ObjectMeta: meta.ObjectMeta{
+		Name: app + "-" + randomHex(rng, 10), Namespace: fmt.Sprintf("team-%02d", i%40),
+		UID: randomUID(rng), CreationTimestamp: versionTime(rng.IntN(1e6)),
+	}}
+	var paths []string
+	for n := range settings {
+		name := fmt.Sprintf("%s_URL_%d", strings.ToUpper(kubeApps[rng.IntN(len(kubeApps))]), n)
+		c.Data[name] = serviceURL(rng)
+		paths = append(paths, "data."+name)
+	}
+	c.ManagedFields = []meta.ManagedFieldsEntry{
+		managedFields("helm", "Update", "", c.CreationTimestamp, paths),
+	}
+	return c
+}
+
+func serviceURL(rng *rand.Rand) string {
+	return fmt.Sprintf("http://%s.team-%02d.svc.cluster.local:8080/%s",
+		kubeApps[rng.IntN(len(kubeApps))], rng.IntN(40), randomHex(rng, 12))
 }
 
 func newEvent(rng *rand.Rand, i, version int) *core.Event {

@@ -19,7 +19,6 @@ type op string
 const (
 	opPut          op = "put"
 	opLinearizable op = "range (linearizable)"
-	opSerializable op = "range (serializable)"
 )
 
 const (
@@ -38,7 +37,7 @@ func (o op) method() string {
 type keySpec struct {
 	space      int  // number of different keys
 	sequential bool // in order instead of at random
-	valueBytes int
+	values     valueSpec
 }
 
 // keyBytes is the length of every key, as in etcd's own benchmark.
@@ -130,7 +129,7 @@ func (l load) run(ctx context.Context, dial dialer, addrs []string, sample sampl
 						begin = time.Now()
 					}
 					n, err := c.call(callCtx, j, l.op.method(), request())
-					if err == nil && l.op != opPut && n < l.keys.valueBytes {
+					if err == nil && l.op != opPut && n < l.keys.values.bytes {
 						err = fmt.Errorf("a response of %d bytes holds no value", n)
 					}
 					if err != nil {
@@ -203,7 +202,7 @@ func (l load) runWithoutErrors(
 // the previous result.
 func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
 	// The request is marshaled once. All keys have the same length, so each call only overwrites
-	// the key.
+	// the key and the value.
 	key := keyAt(0)
 	for i := range key {
 		key[i] = 0xA5 ^ byte(i)
@@ -211,9 +210,9 @@ func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
 	var m proto.Message
 	switch l.op {
 	case opPut:
-		m = &pb.PutRequest{Key: key, Value: make([]byte, l.keys.valueBytes)}
+		m = &pb.PutRequest{Key: key, Value: make([]byte, l.keys.values.bytes)}
 	default:
-		m = &pb.RangeRequest{Key: key, Serializable: l.op == opSerializable}
+		m = &pb.RangeRequest{Key: key}
 	}
 	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
@@ -224,10 +223,12 @@ func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
 	if string(slot) != string(key) {
 		panic("bench: the key is not where it was expected in the encoded request")
 	}
+	refresh := func() {}
 	if l.op == opPut {
-		fillValue(request[len(request)-l.keys.valueBytes:])
+		refresh = l.keys.values.refresher(request[len(request)-l.keys.values.bytes:])
 	}
 	return func() []byte {
+		refresh()
 		i := uint64(0)
 		if l.keys.sequential {
 			i = next.Add(1) % uint64(l.keys.space)
@@ -236,15 +237,6 @@ func (l load) newRequestEncoder(next *atomic.Uint64) func() []byte {
 		}
 		binary.BigEndian.PutUint64(slot, i)
 		return request
-	}
-}
-
-// fillValue fills value with incompressible bytes.
-func fillValue(value []byte) {
-	var word [8]byte
-	for i := 0; i < len(value); i += len(word) {
-		binary.LittleEndian.PutUint64(word[:], rand.Uint64())
-		copy(value[i:], word[:])
 	}
 }
 
@@ -261,13 +253,11 @@ func putOp(key, value []byte) *pb.RequestOp {
 
 // preload writes every key once, in batched transactions.
 func preload(ctx context.Context, kv pb.KVClient, k keySpec) error {
-	step := keysPerTxn(k.valueBytes)
+	step := keysPerTxn(k.values.bytes)
 	for first := 0; first < k.space; first += step {
 		txn := &pb.TxnRequest{}
 		for i := first; i < min(first+step, k.space); i++ {
-			value := make([]byte, k.valueBytes)
-			fillValue(value)
-			txn.Success = append(txn.Success, putOp(keyAt(i), value))
+			txn.Success = append(txn.Success, putOp(keyAt(i), k.values.next()))
 		}
 		if _, err := kv.Txn(ctx, txn); err != nil {
 			return fmt.Errorf("preload: %w", err)

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -84,6 +83,9 @@ func bench(ctx context.Context, args []string) error {
 	if o.ops == opSize {
 		return o.runSizes(ctx, jobs)
 	}
+	if o.ops == opFeatures {
+		return o.runFeatures(ctx, os.Stdout)
+	}
 	outcomes, runErr := o.runJobs(ctx, jobs)
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -96,24 +98,15 @@ func bench(ctx context.Context, args []string) error {
 }
 
 // build builds the binaries that no flag names.
-func (o *options) build(ctx context.Context) error {
-	goBuild := func(out, dir string, args ...string) error {
-		cmd := exec.CommandContext(ctx, "go", append([]string{"build", "-o", out}, args...)...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0") // as in the releases of both
-		if text, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("go build %s: %w\n%s", strings.Join(args, " "), err, text)
-		}
-		return nil
-	}
+func (o *options) build(ctx context.Context) (err error) {
 	if o.detcd == "" {
-		o.detcd = filepath.Join(o.dir, "detcd")
-		if err := goBuild(o.detcd, "../..", "-tags=grpcnotrace", "./cmd/detcd"); err != nil { // as make builds it
+		o.detcd, err = o.buildProgram(ctx, nameDetcd, programServer)
+		if err != nil {
 			return err
 		}
 	}
 	if o.ops == opSize && o.size.detcdutl == "" && strings.Contains(o.size.rows, "life") {
-		o.size.detcdutl = filepath.Join(o.dir, "detcdutl")
-		err := goBuild(o.size.detcdutl, "../..", "-tags=grpcnotrace", "./cmd/detcdutl")
+		o.size.detcdutl, err = o.buildProgram(ctx, nameDetcd, programUtl)
 		if err != nil {
 			return err
 		}
@@ -129,10 +122,7 @@ func (o *options) build(ctx context.Context) error {
 		}
 	}
 	if o.etcd == "" {
-		o.etcd = filepath.Join(o.dir, "etcd")
-		if err := goBuild(o.etcd, ".", "-modfile=etcd.mod", "go.etcd.io/etcd/server/v3"); err != nil {
-			return err
-		}
+		o.etcd, err = o.buildProgram(ctx, nameEtcd, programServer)
 	}
-	return nil
+	return err
 }

@@ -11,7 +11,10 @@ import (
 // noSyncLoad imitates envtest: an API server creates objects sequentially on one member with
 // --unsafe-no-fsync. Each round uses a new server, as each test suite does. One server's deferred
 // work thus does not run in the other's round.
-type noSyncLoad struct{ writes, numRounds int }
+type noSyncLoad struct {
+	writes, numRounds int
+	values            valueSpec
+}
 
 const noSyncWrites, noSyncValueBytes = 5000, 1500
 
@@ -22,7 +25,8 @@ func (noSyncLoad) duration() time.Duration                 { return time.Second 
 func (l noSyncLoad) rounds() int                           { return l.numRounds }
 func (noSyncLoad) prepare(context.Context, *cluster) error { return nil }
 func (l noSyncLoad) label() string {
-	return fmt.Sprintf("%d transactions of %d bytes, no fsync", l.writes, noSyncValueBytes)
+	return fmt.Sprintf("%d transactions of %d bytes, no fsync%s",
+		l.writes, l.values.bytes, l.values.suffix())
 }
 
 func (l noSyncLoad) run(ctx context.Context, c *cluster, started func()) ([]figure, error) {
@@ -40,11 +44,10 @@ func (l noSyncLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 	}
 	creates := make([]*pb.TxnRequest, l.writes)
 	for i := range creates {
-		key, value := fmt.Appendf(nil, "/registry/configmaps/default/test-%d", i), make([]byte, noSyncValueBytes)
-		fillValue(value)
+		key := fmt.Appendf(nil, "/registry/configmaps/default/test-%d", i)
 		creates[i] = &pb.TxnRequest{
 			Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{}}},
-			Success: []*pb.RequestOp{putOp(key, value)},
+			Success: []*pb.RequestOp{putOp(key, l.values.next())},
 		}
 	}
 	before, _, err := c.usage()

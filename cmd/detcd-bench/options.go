@@ -20,6 +20,7 @@ type options struct {
 	dir         string
 	serverFlags string
 	report      string
+	tables      string
 	profile     string
 	short       bool
 
@@ -35,6 +36,7 @@ type options struct {
 	nodes           int
 	gray            grayOptions
 	size            sizeOptions
+	features        featureOptions
 }
 
 const defaultOps = "put,lrange,nosync,watch,lease,failover,store,kube,beats"
@@ -54,31 +56,35 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.serverFlags, "server-flags", "", "additional flags for all servers, separated by spaces")
 	f.StringVar(&o.report, "report", "",
 		"measure the figures of docs/benchmarks.md, and update the docs of the repository in this directory")
+	f.StringVar(&o.tables, "tables", pageTables, "-report: measure and rewrite only these tables")
 	f.StringVar(&o.profile, "profile", "", "save a CPU profile of each leader in each load to this directory")
 	f.BoolVar(&o.short, "short", false, "2 short rounds with a hundredth of the data, for a rough result")
 
-	f.StringVar(&o.ops, "ops", defaultOps, "workloads; lrange reads linearizably, srange "+
-		"serializably; backups is put with --backup-to and without; shadow is put at etcd "+
+	f.StringVar(&o.ops, "ops", defaultOps, "workloads; lrange reads linearizably; "+
+		"backups is put with --backup-to and without; shadow is put at etcd "+
 		"with a shadow and with a watcher; steady is a mixed load at a fixed rate; "+
 		"slowdisk is put and get at a member with slow fsyncs, and needs strace; "+
+		"features is the CPU time of every feature, and runs alone; "+
 		"size is the maintenance of large stores, and runs alone; "+
-		"idle is the CPU time without clients; gray is a fault matrix, runs alone, and needs root")
+		"gray is a fault matrix, runs alone, and needs root")
 	f.StringVar(&o.members, "members", "3", "cluster sizes; nosync, store and kube have one member")
 	f.IntVar(&o.rounds, "rounds", 4,
 		"rounds per server and workload; nosync and failover run more, store and kube one")
 	f.DurationVar(&o.measure, "measure", 4*time.Second, "length of a round")
 	f.DurationVar(&o.warmUp, "warm", 500*time.Millisecond, "unmeasured warm-up before each round")
-	f.IntVar(&o.keys.valueBytes, "value-bytes", 256, "put, lrange, srange, watch, store: size of values")
+	f.IntVar(&o.keys.values.bytes, "value-bytes", 256, "put, lrange, watch, store: size of values")
+	f.BoolVar(&o.keys.values.random, "random-values", false,
+		"incompressible values instead of Kubernetes objects; kube, beats, size and features ignore it")
 	f.StringVar(&o.client, "client", "raw",
-		"put, lrange, srange: raw (a minimal gRPC client), grpc (grpc-go) or clientv3")
+		"put, lrange: raw (a minimal gRPC client), grpc (grpc-go) or clientv3")
 	f.BoolVar(&o.cond.tls, "tls", false,
-		"put, lrange, srange: mutual TLS for clients and peers; needs -client=clientv3")
-	f.IntVar(&o.rate, "rate", 0, "put, lrange, srange: calls per second of all clients (0: no limit)")
+		"put, lrange: mutual TLS for clients and peers; needs -client=clientv3")
+	f.IntVar(&o.rate, "rate", 0, "put, lrange: calls per second of all clients (0: no limit)")
 	f.DurationVar(&o.cond.fsyncDelay, "fsync-delay", 0,
-		"put, lrange, srange: time added to each fsync of all members; needs strace")
-	f.StringVar(&o.clients, "clients", "1/1,1000/100", "put, lrange, srange: clients/connections of each load")
-	f.IntVar(&o.keys.space, "key-space", 10000, "put, lrange, srange: number of different keys")
-	f.BoolVar(&o.keys.sequential, "sequential", false, "put, lrange, srange: keys in order, not at random")
+		"put, lrange: time added to each fsync of all members; needs strace")
+	f.StringVar(&o.clients, "clients", "1/1,1000/100", "put, lrange: clients/connections of each load")
+	f.IntVar(&o.keys.space, "key-space", 10000, "put, lrange: number of different keys")
+	f.BoolVar(&o.keys.sequential, "sequential", false, "put, lrange: keys in order, not at random")
 	f.IntVar(&o.watch.watchers, "watchers", 10000, "watch: number of watchers, all of one key range")
 	f.IntVar(&o.watch.streams, "watch-streams", 100, "watch: connections that the watchers are spread over")
 	f.IntVar(&o.watch.writers, "watch-writers", 16, "watch: clients that put into the range")
@@ -104,6 +110,7 @@ func parse(args []string) (o options, _ error) {
 	f.StringVar(&o.gray.logs, "gray-logs", "", "gray: keep member and client logs in this directory")
 	f.StringVar(&o.gray.trial, "gray-trial", "", "internal: run one contender of gray")
 	o.size.register(f)
+	o.features.register(f)
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -120,7 +127,7 @@ func parse(args []string) (o options, _ error) {
 
 func (o options) validate() error {
 	switch {
-	case min(o.rounds, o.keys.space, o.keys.valueBytes, o.nodes) < 1 || o.measure <= 0 || o.warmUp < 0:
+	case min(o.rounds, o.keys.space, o.keys.values.bytes, o.nodes) < 1 || o.measure <= 0 || o.warmUp < 0:
 		return errors.New("-rounds, -key-space, -value-bytes, -nodes and -measure must be positive")
 	case min(o.watch.watchers, o.watch.streams, o.watch.writers, o.watch.maxAhead) < 1:
 		return errors.New("-watchers, -watch-streams, -watch-writers and -watch-ahead must be positive")
@@ -146,6 +153,12 @@ func (o options) validate() error {
 		return fmt.Errorf("-gray-measure: want at least %v", graySettle+time.Second)
 	case o.ops == opSize && (o.report != "" || o.mixed.binary != "" || o.cond != conditions{}):
 		return errors.New("-ops=size takes no -report, -mixed, -tls or -fsync-delay")
+	case o.ops == opFeatures && (o.mixed.binary != "" || o.cond != conditions{}):
+		return errors.New("-ops=features takes no -mixed, -tls or -fsync-delay")
+	case o.ops == opFeatures && o.baseline != "" && o.etcd != noEtcd:
+		return errors.New("-ops=features compares with one server: -baseline needs -etcd=none")
+	case o.tables != pageTables && o.report == "":
+		return errors.New("-tables needs -report")
 	case o.ops == opGray && (o.members != "3" || o.cond != conditions{}):
 		return errors.New("-ops=gray takes no -members, -tls or -fsync-delay")
 	}
@@ -171,6 +184,10 @@ func (o options) jobs() (jobs []job, _ error) {
 	}
 	if o.ops == opSize {
 		return o.sizeJobs()
+	}
+	if o.ops == opFeatures { // it has scenarios instead
+		_, err := o.selectScenarios()
+		return nil, err
 	}
 	for name := range strings.SplitSeq(o.ops, ",") {
 		workloads, err := o.workloads(name)
@@ -203,8 +220,6 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 		return o.callsLoads(opPut)
 	case "lrange":
 		return o.callsLoads(opLinearizable)
-	case "srange":
-		return o.callsLoads(opSerializable)
 	case "backups":
 		o.measure *= backupsRoundFactor
 		workloads, err := o.callsLoads(opPut)
@@ -219,9 +234,11 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 		}
 		return workloads, err
 	case "nosync":
-		return []workload{noSyncLoad{writes: o.scaled(noSyncWrites), numRounds: 2 * o.rounds}}, nil
+		l := noSyncLoad{writes: o.scaled(noSyncWrites), numRounds: 2 * o.rounds, values: o.keys.values}
+		l.values.bytes = noSyncValueBytes
+		return []workload{l}, nil
 	case "watch":
-		o.watch.valueBytes = o.keys.valueBytes
+		o.watch.values = o.keys.values
 		o.watch.warmUp = o.warmUp
 		o.watch.measure = o.measure
 		return []workload{o.watch}, nil
@@ -235,7 +252,7 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 		frozen := failoverLoad{numRounds: 5 * o.rounds, freeze: true}
 		return []workload{failoverLoad{numRounds: 2*o.rounds - 1}, frozen}, nil
 	case "slowdisk":
-		follower := slowDiskLoad{keys: keySpec{space: 100, valueBytes: o.keys.valueBytes},
+		follower := slowDiskLoad{keys: keySpec{space: 100, values: o.keys.values},
 			measure: max(o.measure, 10*slowFsyncDelay), numRounds: (o.rounds + 1) / 2}
 		leader := follower
 		leader.onLeader = true
@@ -243,23 +260,21 @@ func (o options) workloads(name string) (workloads []workload, _ error) {
 	case "store":
 		sizes, err := parsePositiveInts("-store-keys", o.storeKeys)
 		for _, n := range sizes {
-			workloads = append(workloads, storeLoad{keys: o.scaled(n), valueBytes: o.keys.valueBytes, settle: o.settleTime()})
+			workloads = append(workloads, storeLoad{keys: o.scaled(n), values: o.keys.values, settle: o.settleTime()})
 		}
 		return workloads, err
 	case "kube":
 		return []workload{kubeLoad{nodes: o.scaled(o.nodes), settle: o.settleTime()}}, nil
 	case "steady":
 		return []workload{steadyLoad{rate: steadyRate, keys: o.keys.space,
-			valueBytes: o.keys.valueBytes, measure: o.measure}}, nil
-	case "idle":
-		return []workload{idleLoad{measure: o.measure, settle: o.settleTime()}}, nil
-	case opGray, opSize:
+			values: o.keys.values, measure: o.measure}}, nil
+	case opGray, opSize, opFeatures:
 		return nil, fmt.Errorf("-ops: %s cannot be combined with other loads", name)
 	case "beats":
 		return []workload{newHeartbeatLoad(o.measure)}, nil
 	}
-	return nil, fmt.Errorf("-ops: unknown workload %q; want srange, backups, shadow, steady, "+
-		"slowdisk, idle, gray, size or some of %s", name, defaultOps)
+	return nil, fmt.Errorf("-ops: unknown workload %q; want backups, shadow, steady, "+
+		"slowdisk, features, gray, size or some of %s", name, defaultOps)
 }
 
 // callsLoads returns a workload for each entry of -clients.

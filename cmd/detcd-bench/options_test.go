@@ -21,7 +21,7 @@ func jobsOf(line string) ([]job, error) {
 }
 
 func TestJobs_OfFlags(t *testing.T) {
-	jobs, err := jobsOf("-ops=srange,failover,nosync,store -members=1,3 -clients=4/2 -store-keys=7 -rounds=2")
+	jobs, err := jobsOf("-ops=lrange,failover,nosync,store -members=1,3 -clients=4/2 -store-keys=7 -rounds=2")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,8 +29,8 @@ func TestJobs_OfFlags(t *testing.T) {
 	for _, j := range jobs {
 		got += fmt.Sprintln(j.members, j.workload.label())
 	}
-	if want := `1 range (serializable), 256 B, 4 raw clients/2 connections
-3 range (serializable), 256 B, 4 raw clients/2 connections
+	if want := `1 range (linearizable), 256 B, 4 raw clients/2 connections
+3 range (linearizable), 256 B, 4 raw clients/2 connections
 3 leader killed, 3 times
 3 leader stopped (SIGSTOP), 10 times
 1 5000 transactions of 1500 bytes, no fsync
@@ -49,6 +49,7 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 		"-gray-loads=x -ops=gray", "-gray-loads=light -ops=gray -gray-faults=overload",
 		"-gray-runs=4", "-gray-measure=5s",
 		"-members=5 -ops=gray", "-mixed-member=3", "-report=../.. -ops=gray -gray-faults=none",
+		"-tables=calls", "-tables=x -report=../..", "-ops=put,features",
 		"-report=../.. -ops=put", "-report=../.. -etcd=none", "-report=../.. -detcd=another",
 	} {
 		flag, _, _ := strings.Cut(line, "=")

@@ -29,11 +29,16 @@ var pageCommandLines = []string{
 	"-ops=put -clients=1000/100 -client=grpc",
 	"-ops=put,lrange -clients=1000/100",
 	"-ops=put -clients=1000/100 -client=grpc -rate=5000 -measure=10s",
-	"-ops=nosync,watch,lease,failover,store,kube,beats",
+	"-ops=nosync,watch,lease,failover,store",
+	"-ops=store -etcd=none -store-keys=" + largestStore,
+	"-ops=kube,beats",
 }
 
-// pageJobs returns the jobs of docs/benchmarks.md. No flag may change them, as the page's text
-// describes them.
+// pageTables are the sections that pageRows returns.
+const pageTables = "calls,disks,plain,memory,nosync,streams,failover,store,kube"
+
+// pageJobs returns the jobs of the selected tables of docs/benchmarks.md. No flag may change them,
+// as the page's text describes them.
 func pageJobs(opts options) ([]job, error) {
 	if opts.ops == opGray {
 		return grayPageJobs(opts)
@@ -43,45 +48,61 @@ func pageJobs(opts options) ([]job, error) {
 		return nil, err
 	}
 	o.report = opts.report
+	o.tables = opts.tables
 	o.dir = opts.dir
 	o.detcd = opts.detcd
 	o.etcd = opts.etcd
 	if o != opts || o.etcd == noEtcd || o.detcd != "" && !o.short {
 		return nil, errors.New("-report measures this commit and etcd with fixed loads: " +
-			"use only -dir and -etcd=BINARY, or -short and -detcd for a test run")
+			"use only -tables, -dir and -etcd=BINARY, or -short and -detcd for a test run")
 	}
-	var jobs []job
-	for _, line := range pageCommandLines {
-		lineOpts, err := parse(append(strings.Fields(line), fmt.Sprint("-short=", opts.short)))
-		if err != nil {
-			return nil, err
+	tables := strings.Split(o.tables, ",")
+	for _, name := range tables {
+		if !slices.Contains(strings.Split(pageTables, ","), name) {
+			return nil, fmt.Errorf("-tables: no table %q; want some of %s", name, pageTables)
 		}
-		lineOpts.keys.space = lineOpts.scaled(lineOpts.keys.space)
-		lineJobs, err := lineOpts.jobs()
-		if err != nil {
-			return nil, err
+	}
+	jobs, err := allPageJobs(o.short)
+	return slices.DeleteFunc(jobs, func(j job) bool {
+		section, _ := pageRows(j.workload)
+		return !slices.Contains(tables, section)
+	}), err
+}
+
+// allPageJobs returns the jobs of pageCommandLines, and then the same with random values.
+func allPageJobs(short bool) (jobs []job, _ error) {
+	seen := map[string]bool{} // a load that ignores -random-values runs once
+	for _, values := range []string{"", " -random-values"} {
+		for _, line := range pageCommandLines {
+			o, err := parse(append(strings.Fields(line+values), fmt.Sprint("-short=", short)))
+			if err != nil {
+				return nil, err
+			}
+			o.keys.space = o.scaled(o.keys.space)
+			lineJobs, err := o.jobs()
+			if err != nil {
+				return nil, err
+			}
+			for _, j := range lineJobs {
+				j.withoutEtcd = o.etcd == noEtcd
+				if !seen[j.workload.label()] {
+					jobs = append(jobs, j)
+				}
+				seen[j.workload.label()] = true
+			}
 		}
-		jobs = append(jobs, lineJobs...)
 	}
-	o.ops = "store"
-	o.storeKeys = largestStore
-	largest, err := o.jobs()
-	if err != nil {
-		return nil, err
-	}
-	largest[0].withoutEtcd = true
-	afterStores := slices.IndexFunc(jobs, func(j job) bool { return j.workload.kind() == "kube" })
-	return slices.Insert(jobs, afterStores, largest...), nil
+	return jobs, nil
 }
 
 // headlinesHeader begins the README's table, and any other without a spread.
 const headlinesHeader = "| | detcd | etcd |\n|---|---|---|\n"
 
 // writePages writes the outcomes into docs/benchmarks.md, and excerpts into the README and
-// docs/sizing.md.
+// docs/sizing.md. Tables without an outcome stay as they are, so each names its own commit.
 func writePages(root string, env environment, outcomes []outcome) error {
-	benchmarks := map[string]string{"about": env.markdown()}
-	readme := headlinesHeader
+	benchmarks := map[string]string{}
+	var headlines string
 	sizing := "| Keys | Memory used | Recommended | Restart time | Snapshot time |\n" +
 		"|---|---|---|---|---|\n"
 	for _, out := range outcomes {
@@ -111,21 +132,50 @@ func writePages(root string, env environment, outcomes []outcome) error {
 			}
 			benchmarks[section] += line + spread + "\n"
 			if r.headline {
-				readme += line + "\n"
+				headlines += line + "\n"
 			}
 		}
-		if l, ok := out.workload.(storeLoad); ok && out.figures != nil {
+		if l, ok := out.workload.(storeLoad); ok && out.figures != nil && !l.values.random {
 			sizing += fmt.Sprintf("| %s | %s | %s | %s | %s |\n", formatInt(l.keys), out.cell("RSS"),
 				formatBytes(recommendedMemory(out.figures[out.figureIndex("RSS")].value)),
 				out.cell("restart time"), out.cell("backup"))
 		}
 	}
-	_, gray, err := readHeadlines(root)
-	readme += gray
-	return errors.Join(err,
+	for section := range benchmarks {
+		benchmarks[section] += "\n" + env.caption()
+	}
+	err := errors.Join(
 		replaceSections(filepath.Join(root, "docs", "benchmarks.md"), benchmarks),
-		replaceSections(filepath.Join(root, "README.md"), map[string]string{"headlines": readme}),
+		writeHeadlines(root, headlines))
+	if benchmarks["store"] == "" {
+		return err
+	}
+	return errors.Join(err,
 		replaceSections(filepath.Join(root, "docs", "sizing.md"), map[string]string{"sizing": sizing}))
+}
+
+// writeHeadlines replaces the rows of the README's table that are in fresh, and keeps the others.
+func writeHeadlines(root, fresh string) error {
+	old, gray, readErr := readHeadlines(root)
+	jobs, jobsErr := allPageJobs(false)
+	if err := errors.Join(readErr, jobsErr); err != nil {
+		return err
+	}
+	lines := map[string]string{} // by the first cell
+	for line := range strings.Lines(old + fresh) {
+		label, _, _ := strings.Cut(strings.TrimPrefix(line, "| "), " |")
+		lines[label] = line
+	}
+	table := headlinesHeader
+	for _, j := range jobs {
+		_, rows := pageRows(j.workload)
+		for _, r := range rows {
+			if r.headline {
+				table += lines[r.label]
+			}
+		}
+	}
+	return replaceSections(filepath.Join(root, "README.md"), map[string]string{"headlines": table + gray})
 }
 
 // pageRow is a row of a table in docs/benchmarks.md.
@@ -136,7 +186,19 @@ type pageRow struct {
 }
 
 // pageRows returns a workload's rows, and the name of their section.
-func pageRows(w workload) (section string, _ []pageRow) {
+func pageRows(w workload) (section string, rows []pageRow) {
+	section, rows = kindRows(w)
+	if strings.HasSuffix(w.label(), randomSuffix) {
+		for i := range rows {
+			rows[i].label += randomSuffix
+			rows[i].headline = false
+		}
+	}
+	return section, rows
+}
+
+// kindRows is pageRows for the default values.
+func kindRows(w workload) (section string, _ []pageRow) {
 	switch w := w.(type) {
 	case callsLoad:
 		return callsRows(w)
@@ -187,7 +249,7 @@ func pageRows(w workload) (section string, _ []pageRow) {
 	panic(fmt.Sprintf("bench: the page has no rows for %s", w.kind()))
 }
 
-// callsRows is pageRows for unary calls.
+// callsRows is kindRows for unary calls.
 func callsRows(w callsLoad) (section string, _ []pageRow) {
 	call := "put"
 	if w.calls.op != opPut {
@@ -213,7 +275,7 @@ func callsRows(w callsLoad) (section string, _ []pageRow) {
 	default:
 		client := map[string]string{"raw": "raw", "grpc": "grpc-go"}[w.client]
 		suffix = fmt.Sprintf(", %s B, %s %s clients",
-			formatInt(w.calls.keys.valueBytes), formatInt(w.calls.clients), client)
+			formatInt(w.calls.keys.values.bytes), formatInt(w.calls.clients), client)
 		return "plain", []pageRow{
 			{call + "s/s" + suffix, "requests/s", false},
 			{"CPU per " + call + suffix, "server CPU/request", false},

@@ -19,20 +19,27 @@ func madeUp(j job, contender string, value float64) outcome {
 	return newOutcome(j.members, j.workload, contender, rounds, "")
 }
 
-// The real pages have a place for all that is measured, and none for anything else.
-func TestWritePages_RenewsAllFigures(t *testing.T) {
-	root := t.TempDir()
-	pages := []string{"README.md", "docs/benchmarks.md", "docs/sizing.md",
-		"cmd/detcd-bench/README.md"}
+var pages = []string{"README.md", "docs/benchmarks.md", "docs/sizing.md", "cmd/detcd-bench/README.md"}
+
+// copyPages copies the pages to a new root, and adds a line to each generated section.
+func copyPages(t *testing.T, line string) (root string) {
+	t.Helper()
+	root = t.TempDir()
 	for _, page := range pages {
 		if err := os.MkdirAll(filepath.Join(root, filepath.Dir(page)), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		text := strings.ReplaceAll(read(t, "../..", page), "<!-- end -->", "STALE\n<!-- end -->")
+		text := strings.ReplaceAll(read(t, "../..", page), "<!-- end -->", line+"<!-- end -->")
 		if err := os.WriteFile(filepath.Join(root, page), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+	return root
+}
+
+// The real pages have a place for all that is measured, and none for anything else.
+func TestWritePages_RenewsAllFigures(t *testing.T) {
+	root := copyPages(t, "STALE\n")
 	jobs, err := jobsOf("-report=" + root)
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +75,8 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 			grayHeadlinePrefix + " 6 | not run |\n"},
 		{
 			grayHeadlinePrefix + " 6 | not run |\n",
-			"commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
+			"Commit abc1234", "a good one", "| puts/s, 100 clients | 330,000,000 | 110 | 18% / 18% |\n",
+			"| puts/s, 100 clients, random values | 330,000,000 | 110 | 18% / 18% |\n",
 			"| snapshot, 10,000,000 keys | 330,000,000 | not run |\n",
 			"fsync` | 330,000,000 | failed |",
 		},
@@ -83,6 +91,35 @@ func TestWritePages_RenewsAllFigures(t *testing.T) {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s lacks %q", pages[i], want)
 			}
+		}
+	}
+}
+
+func TestWritePages_KeepsTheTablesThatAreNotSelected(t *testing.T) {
+	root := copyPages(t, "")
+	jobs, err := jobsOf("-tables=calls -report=" + root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var outs []outcome
+	for _, j := range jobs {
+		outs = append(outs, madeUp(j, nameDetcd, 300e6))
+	}
+	if err := writePages(root, environment{commit: "abc1234"}, outs); err != nil {
+		t.Fatal(err)
+	}
+	// The table has seven rows for each kind of values, and a caption. Three rows are headlines.
+	for i, want := range []int{3, 2*7 + 1, 0, 0} {
+		before := read(t, "../..", pages[i])
+		after := read(t, root, pages[i])
+		changed := 0
+		for line := range strings.Lines(after) {
+			if !strings.Contains(before, line) {
+				changed++
+			}
+		}
+		if changed != want || strings.Count(after, "\n") < strings.Count(before, "\n") {
+			t.Errorf("%s has %d new lines, want %d:\n%s", pages[i], changed, want, after)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (c *cluster) profile(ctx context.Context, o options, label string, duration
 		done <- nil
 		return done
 	}
-	name := c.name + "-" + strings.NewReplacer(" ", "-", "(", "", ")", "", ",", "", "/", "-").Replace(label) + ".pprof"
+	name := c.name + "-" + strings.NewReplacer(" ", "-", "(", "", ")", "", ",", "", ":", "", "/", "-").Replace(label) + ".pprof"
 	seconds := max(int(duration/time.Second), 1)
 	url := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%d", c.addrs[c.leader], seconds)
 	go func() { done <- download(ctx, url, filepath.Join(o.profile, name)) }()

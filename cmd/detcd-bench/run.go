@@ -112,10 +112,7 @@ func (o options) runRound(ctx context.Context, j job, run *contenderRun, round i
 // start starts a contender's servers and prepares them for the job. All contenders get the same
 // flags, except for --backup-to, and the length of etcd's Raft log in sizeLoad.
 func (o options) start(ctx context.Context, j job, run *contenderRun) (err error) {
-	flags := strings.Fields(o.serverFlags)
-	if o.profile != "" {
-		flags = append(flags, "--enable-pprof")
-	}
+	flags := o.commonFlags()
 	if f, ok := j.workload.(flagsOverrider); ok {
 		flags = append(flags, f.serverFlags()...)
 	}
@@ -151,6 +148,15 @@ func (o options) start(ctx context.Context, j job, run *contenderRun) (err error
 		j.workload = l
 	}
 	return j.workload.prepare(ctx, run.cluster)
+}
+
+// commonFlags returns the server flags of all workloads.
+func (o options) commonFlags() []string {
+	flags := strings.Fields(o.serverFlags)
+	if o.profile != "" {
+		flags = append(flags, "--enable-pprof")
+	}
+	return flags
 }
 
 // stop kills the contender's servers, and removes their data.

@@ -31,7 +31,9 @@ func (slowDiskLoad) conditions() conditions {
 	return conditions{tls: true, slowFsyncDelay: slowFsyncDelay}
 }
 
-func (l slowDiskLoad) label() string { return fmt.Sprintf("%s, fsync +%v", l.role(), slowFsyncDelay) }
+func (l slowDiskLoad) label() string {
+	return fmt.Sprintf("%s, fsync +%v%s", l.role(), slowFsyncDelay, l.keys.values.suffix())
+}
 
 func (l slowDiskLoad) role() string {
 	if l.onLeader {

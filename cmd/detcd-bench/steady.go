@@ -16,8 +16,9 @@ import (
 // steadyLoad is a mixed load at a fixed rate. All rounds run on the same servers, and each prints
 // all its figures, to show growth or slowdown over time.
 type steadyLoad struct {
-	rate, keys, valueBytes int
-	measure                time.Duration // of a round
+	rate, keys int
+	values     valueSpec
+	measure    time.Duration // of a round
 }
 
 const (
@@ -30,10 +31,12 @@ const (
 
 func (steadyLoad) kind() string              { return "steady" }
 func (l steadyLoad) duration() time.Duration { return l.measure }
-func (l steadyLoad) label() string           { return fmt.Sprintf("%d keys, %d calls/s", l.keys, l.rate) }
+func (l steadyLoad) label() string {
+	return fmt.Sprintf("%d keys, %d calls/s%s", l.keys, l.rate, l.values.suffix())
+}
 
 func (l steadyLoad) prepare(ctx context.Context, c *cluster) error {
-	return c.preload(ctx, keySpec{space: l.keys, valueBytes: l.valueBytes})
+	return c.preload(ctx, keySpec{space: l.keys, values: l.values})
 }
 
 // steadyRound holds the state and measurements of one round.
@@ -127,7 +130,7 @@ func (l steadyLoad) run(ctx context.Context, c *cluster, started func()) ([]figu
 // call makes one random call, or a lease's sequence of calls. The first call's latency counts from
 // due, to avoid coordinated omission.
 func (r *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseClient, due time.Time) error {
-	key, value := keyAt(rand.IntN(r.load.keys)), make([]byte, r.load.valueBytes)
+	key, value := keyAt(rand.IntN(r.load.keys)), r.load.values.next()
 	record := func(h *histogram, err error) error {
 		h.record(time.Since(due))
 		due = time.Now()
@@ -135,7 +138,6 @@ func (r *steadyRound) call(ctx context.Context, kv pb.KVClient, lease pb.LeaseCl
 	}
 	switch n := rand.IntN(100); {
 	case n < 60:
-		fillValue(value)
 		_, err := kv.Put(ctx, &pb.PutRequest{Key: key, Value: value})
 		return record(&r.writes, err)
 	case n < 70:

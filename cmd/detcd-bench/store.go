@@ -15,15 +15,18 @@ import (
 
 // storeLoad measures a store's memory, snapshot time and restart time after a kill.
 type storeLoad struct {
-	keys, valueBytes int
-	settle           time.Duration // idle time before memory is read
+	keys   int
+	values valueSpec
+	settle time.Duration // idle time before memory is read
 }
 
 func (storeLoad) kind() string            { return "store" }
 func (storeLoad) standalone()             {}
 func (storeLoad) duration() time.Duration { return 10 * time.Second }
 func (storeLoad) rounds() int             { return 1 }
-func (l storeLoad) label() string         { return fmt.Sprintf("%d keys of %d bytes", l.keys, l.valueBytes) }
+func (l storeLoad) label() string {
+	return fmt.Sprintf("%d keys of %d bytes%s", l.keys, l.values.bytes, l.values.suffix())
+}
 
 // storeKey returns a key of 36 bytes, the length of a UUID string.
 func storeKey(i int) []byte { return fmt.Appendf(nil, "/store/%029d", i) }
@@ -45,12 +48,11 @@ func (l storeLoad) prepare(ctx context.Context, c *cluster) error {
 	var wg sync.WaitGroup
 	for w := range writers {
 		wg.Go(func() {
-			step := keysPerTxn(l.valueBytes)
+			step := keysPerTxn(l.values.bytes)
 			for first := w * step; first < l.keys && errs[w] == nil; first += writers * step {
 				txn := &pb.TxnRequest{}
 				for i := first; i < min(first+step, l.keys); i++ {
-					value := make([]byte, l.valueBytes)
-					fillValue(value)
+					value := l.values.next()
 					txn.Success = append(txn.Success, putOp(storeKey(i*scatter%l.keys), value))
 				}
 				_, errs[w] = pb.NewKVClient(conn).Txn(ctx, txn)
@@ -128,22 +130,33 @@ func (c *cluster) timeRestart(ctx context.Context) (time.Duration, error) {
 	if err := c.restart(0); err != nil {
 		return 0, err
 	}
+	err := c.awaitRevision(ctx, &pb.RangeRequest{Key: storeKey(0)}, 1)
+	return time.Since(begin), err
+}
+
+// awaitRevision waits until the first member, which may be starting, serves a request at a revision
+// or later.
+func (c *cluster) awaitRevision(ctx context.Context, request *pb.RangeRequest, revision int64) error {
 	conn, err := connect(c.addrs[0])
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer conn.Close()
 	for {
 		attemptCtx, cancel := context.WithTimeout(ctx, time.Second)
-		_, err := pb.NewKVClient(conn).Range(attemptCtx, &pb.RangeRequest{Key: storeKey(0)})
+		response, err := pb.NewKVClient(conn).Range(attemptCtx, request)
 		cancel()
-		if err == nil {
-			return time.Since(begin), nil
+		if response.GetHeader().GetRevision() >= revision {
+			return nil
 		}
 		conn.ResetConnectBackoff()
-		sleep(ctx, 10*time.Millisecond)
-		if ctx.Err() != nil {
-			return 0, fmt.Errorf("member is not serving after its restart: %w\n%s", err, tail(c.logs[0]))
+		select {
+		case exit := <-c.exited[0]:
+			return fmt.Errorf("%s has exited: %v\n%s", c.name, exit, tail(c.logs[0]))
+		case <-ctx.Done():
+			return fmt.Errorf("%s does not serve revision %d (error: %v)\n%s",
+				c.name, revision, err, tail(c.logs[0]))
+		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }

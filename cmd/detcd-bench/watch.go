@@ -20,7 +20,7 @@ type watchLoad struct {
 	watchers, streams int
 	writers           int
 	maxAhead          int // puts not yet delivered to the average watcher
-	valueBytes        int
+	values            valueSpec
 	warmUp, measure   time.Duration
 }
 
@@ -42,7 +42,8 @@ var (
 func (watchLoad) kind() string              { return "watch" }
 func (w watchLoad) duration() time.Duration { return w.warmUp + w.measure }
 func (w watchLoad) label() string {
-	return fmt.Sprintf("%d watchers/%d streams, %d writers %d ahead", w.watchers, w.streams, w.writers, w.maxAhead)
+	return fmt.Sprintf("%d watchers/%d streams, %d writers %d ahead%s",
+		w.watchers, w.streams, w.writers, w.maxAhead, w.values.suffix())
 }
 
 func (watchLoad) prepare(context.Context, *cluster) error { return nil }
@@ -218,7 +219,8 @@ func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*
 	p.wg.Go(func() { p.issueTokens(w, streams) })
 	var next atomic.Uint64
 	for _, conn := range p.conns {
-		request, key, timestamp := newWatchedPut(w.valueBytes)
+		request, key, value := newWatchedPut(w.values.bytes)
+		refresh := w.values.refresher(value)
 		p.wg.Go(func() {
 			for {
 				select {
@@ -227,7 +229,8 @@ func (w watchLoad) startWriters(ctx context.Context, addrs []string, streams []*
 				case <-p.tokens:
 				}
 				copy(key, fmt.Sprintf("%08d", next.Add(1)%watchedKeys))
-				binary.LittleEndian.PutUint64(timestamp, uint64(time.Since(epoch)))
+				refresh()
+				binary.LittleEndian.PutUint64(value, uint64(time.Since(epoch)))
 				if _, err := conn.call(ctx, 0, methodPut, request); err != nil {
 					p.mu.Lock()
 					p.err = fmt.Errorf("put: %w", err)
@@ -269,9 +272,9 @@ func (ww *watchWriters) stop() error {
 	return ww.err
 }
 
-// newWatchedPut encodes a put into the watched range. key and timestamp alias the key's digits and
-// the value's timestamp in request.
-func newWatchedPut(valueBytes int) (request, key, timestamp []byte) {
+// newWatchedPut encodes a put into the watched range. key and value alias the key's digits and the
+// value in request.
+func newWatchedPut(valueBytes int) (request, key, value []byte) {
 	name := append([]byte(nil), watchedStart...)
 	name = fmt.Appendf(name, "%08d", 0)
 	valueBytes = max(valueBytes, timestampBytes)
@@ -281,7 +284,6 @@ func newWatchedPut(valueBytes int) (request, key, timestamp []byte) {
 	}
 	// Field 1, the key, comes first: a tag, a length and the key. Field 2, the value, ends the
 	// message.
-	value := request[len(request)-valueBytes:]
-	fillValue(value)
-	return request, request[2+len(watchedStart) : 2+len(name)], value[:timestampBytes]
+	value = request[len(request)-valueBytes:]
+	return request, request[2+len(watchedStart) : 2+len(name)], value
 }

@@ -92,7 +92,6 @@ var workloadTitles = map[string]string{
 	"failover": "Leader failover", "store": "Small and large stores",
 	"kube": "Kubernetes objects", "beats": "Heartbeats of Kubernetes nodes",
 	"slowdisk": "Latency at a member with a slow disk",
-	"idle":     "Idle members",
 	"steady":   "A mixed load at a fixed rate",
 	"backups":  "Puts with and without continuous backup",
 	"shadow":   "Puts on a source with a shadow, and with a watcher of all keys",

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-var testWatch = watchLoad{watchers: 6, streams: 2, writers: 2, maxAhead: 4, valueBytes: 30, measure: 250 * time.Millisecond}
+var testWatch = watchLoad{watchers: 6, streams: 2, writers: 2, maxAhead: 4, values: valueSpec{bytes: 30}, measure: 250 * time.Millisecond}
 
 func TestWatchLoad_CountsEventsOfAllWatchers(t *testing.T) {
 	f := &fakeServer{}

@@ -81,6 +81,7 @@ func (c *cluster) targets(l load) []string {
 }
 
 func (c *cluster) preload(ctx context.Context, k keySpec) error {
+	k.values.prepare()
 	conn, err := connect(c.addrs[c.leader])
 	if err != nil {
 		return err

@@ -49,6 +49,7 @@ func TestJobs_BadFlagsAreNamed(t *testing.T) {
 		"-gray-loads=x -ops=gray", "-gray-loads=light -ops=gray -gray-faults=overload",
 		"-gray-runs=4", "-gray-measure=5s",
 		"-members=5 -ops=gray", "-mixed-member=3", "-report=../.. -ops=gray -gray-faults=none",
+		"-rows=( -ops=features", "-rows=nowhere -ops=features", "-baseline=x -ops=features",
 		"-tables=calls", "-tables=x -report=../..", "-ops=put,features",
 		"-report=../.. -ops=put", "-report=../.. -etcd=none", "-report=../.. -detcd=another",
 	} {
@@ -66,7 +67,7 @@ func TestJobs_OfTheREADME(t *testing.T) {
 		t.Fatal("the page has no commands:", err)
 	}
 	for _, command := range commands {
-		if jobs, err := jobsOf(strings.Trim(string(command[1]), `"`)); len(jobs) == 0 {
+		if _, err := jobsOf(strings.Trim(string(command[1]), `"`)); err != nil {
 			t.Errorf("%s runs nothing: %v", command[0], err)
 		}
 	}

@@ -53,6 +53,16 @@ func (v valueSpec) refresher(value []byte) func() {
 	return func() { source.fill(value, rand.Int(), 0) }
 }
 
+// prepare builds the whole pool, which would otherwise take CPU time from the first round.
+func (v valueSpec) prepare() {
+	if v.random {
+		return
+	}
+	for _, build := range v.source().pool {
+		build()
+	}
+}
+
 // sources maps each valueSpec to its *valueSource, so that all clients share one pool.
 var sources sync.Map
 

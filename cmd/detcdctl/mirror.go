@@ -122,6 +122,8 @@ type mirrorer struct {
 	dest   clientv3.KV
 	leases *mirrorLeases
 	total  atomic.Int64 // keys put and deleted
+	// maxCopyOps, unless 0, bounds the transactions of the initial copy: see commitOrSplit.
+	maxCopyOps int
 }
 
 // run returns only on an error.
@@ -192,25 +194,40 @@ func (m *mirrorer) copyKeys(ctx context.Context, kvs []*mvccpb.KeyValue) error {
 	return nil
 }
 
-// commitOrSplit writes puts that need not be atomic. It halves a transaction that is refused for
-// its size, as the destination's limits may be below the defaults.
+// commitOrSplit writes puts that need not be atomic. The destination's limits may be below the
+// defaults, so a refusal for size halves this transaction and all later ones. Otherwise each would
+// be refused again, and the client library logs every refusal.
 func (m *mirrorer) commitOrSplit(ctx context.Context, puts []clientv3.Op) error {
-	if len(puts) == 1 { // a transaction would add some bytes to a value that may be at the limit
-		_, err := m.dest.Do(ctx, puts[0])
-		if err == nil {
-			m.total.Add(1)
+	for len(puts) > 0 {
+		n := min(len(puts), cmp.Or(m.maxCopyOps, len(puts)))
+		switch err := m.commitPuts(ctx, puts[:n]); {
+		case err == nil:
+			puts = puts[n:]
+		case n > 1 && isRefusedForSize(err):
+			m.maxCopyOps = n / 2
+		default:
+			return err
 		}
-		return err
 	}
-	err := m.commit(ctx, puts)
-	if !errors.Is(err, rpctypes.ErrTooManyOps) && !errors.Is(err, rpctypes.ErrRequestTooLarge) &&
-		status.Code(err) != codes.ResourceExhausted {
-		return err
+	return nil
+}
+
+func isRefusedForSize(err error) bool {
+	return errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge) ||
+		status.Code(err) == codes.ResourceExhausted
+}
+
+// commitPuts is commit, but sends a single put as it is. A transaction would add some bytes to a
+// value that may be at the limit.
+func (m *mirrorer) commitPuts(ctx context.Context, puts []clientv3.Op) error {
+	if len(puts) > 1 {
+		return m.commit(ctx, puts)
 	}
-	if err := m.commitOrSplit(ctx, puts[:len(puts)/2]); err != nil {
-		return err
+	_, err := m.dest.Do(ctx, puts[0])
+	if err == nil {
+		m.total.Add(1)
 	}
-	return m.commitOrSplit(ctx, puts[len(puts)/2:])
+	return err
 }
 
 // applyEvents writes one transaction per revision, or several if it exceeds --max-txn-ops.

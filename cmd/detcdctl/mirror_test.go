@@ -28,6 +28,7 @@ type txnLog struct {
 	// Transactions of more than maxOps operations fail with refusal, unless that is nil.
 	maxOps  int
 	refusal error
+	refused int
 }
 
 func (l *txnLog) Put(
@@ -39,6 +40,7 @@ func (l *txnLog) Put(
 
 func (l *txnLog) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
 	if l.refusal != nil && len(r.Success) > l.maxOps {
+		l.refused++
 		return nil, l.refusal
 	}
 	line := ""
@@ -104,6 +106,25 @@ func TestMirror_CopiesInTransactions(t *testing.T) {
 		got := strings.Join(log.txns, "|")
 		if got != c.want || (err != nil) != (c.want == "") || err == nil && m.total.Load() != 5 {
 			t.Errorf("%+v: wrote %q, counted %d, %v", c, got, m.total.Load(), err)
+		}
+	}
+}
+
+// The client library logs each refusal.
+func TestMirror_RemembersTheDestinationsLimit(t *testing.T) {
+	const pages, keys = 3, 1000
+	for _, limit := range []int{1, 20} {
+		log := &txnLog{maxOps: limit, refusal: rpctypes.ErrGRPCTooManyOps}
+		dest := clientv3.NewKVFromKVClient(log, nil)
+		m := &mirrorer{flags: &mirrorFlags{maxTxnOps: 128}, dest: dest}
+		page := slices.Repeat([]*mvccpb.KeyValue{{Key: []byte("k")}}, keys)
+		for range pages {
+			if err := m.copyKeys(t.Context(), page); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if log.refused > 7 || m.total.Load() != pages*keys {
+			t.Errorf("limit %d: %d refusals for %d keys", limit, log.refused, m.total.Load())
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 	"weak"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,6 +20,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/detcd/detcd/netio/apiserver/apitest"
+	"github.com/detcd/detcd/node/api/serve"
+	"github.com/detcd/detcd/node/core"
 	"github.com/detcd/detcd/node/watch"
 )
 
@@ -153,5 +156,55 @@ func TestCost_JSONList(t *testing.T) {
 	})
 	if allocations > 500 {
 		t.Errorf("a list of 1,000 keys allocates %.0f times", allocations)
+	}
+}
+
+// On a connection, flow control makes them wait.
+func TestDirect_LargeRequestsWaitForMemory(t *testing.T) {
+	const puts = 16
+	srv, _ := withLeastBudget(t, apitest.NewSingle())
+	kv := pb.NewKVClient(dialDirect(t, func() *Server { return srv }))
+	ctx := apitest.TimeoutContext(t)
+	request := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)}
+	release := exhaust(t, srv, serve.LargeReads)
+	errs := make(chan error, puts)
+	for range puts {
+		go func() {
+			_, err := kv.Put(ctx, request)
+			errs <- err
+		}()
+	}
+	apitest.Until(t, ctx, "all puts wait", func() bool {
+		waiting := srv.budget.Waiting()
+		return len(waiting) > 0 && waiting[0].Requests+len(errs) == puts
+	})
+	short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+	defer cancel()
+	if _, err := kv.Put(short, request); status.Code(err) != codes.DeadlineExceeded {
+		t.Errorf("a put with a deadline: %v", err)
+	}
+	release()
+	for range puts {
+		if err := <-errs; err != nil {
+			t.Error(err)
+		}
+	}
+	if used, _ := srv.budget.Usage(serve.Writes); used != 0 {
+		t.Errorf("%d bytes are still reserved", used)
+	}
+}
+
+// The member may reopen after a call has chosen its server. clientv3 repeats a write only after
+// this error.
+func TestDirect_AClosedServerLetsAWriteBeRepeated(t *testing.T) {
+	srv, _ := openedAPIServer(t, apitest.NewSingle(), nil)
+	if err := srv.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	kv := pb.NewKVClient(dialDirect(t, func() *Server { return srv }))
+	_, err := kv.Put(t.Context(), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1<<20)})
+	used, _ := srv.budget.Usage(serve.Writes)
+	if !errors.Is(err, core.ErrNotProposable) || used != 0 {
+		t.Errorf("error %v, with %d bytes reserved", err, used)
 	}
 }

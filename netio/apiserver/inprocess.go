@@ -1,6 +1,7 @@
 package apiserver
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net"
@@ -125,7 +126,11 @@ func (in *inProcessConn) invoke(p *pipe, request, resp any, options []grpc.CallO
 	if err := s.SendMsg(request); err != nil {
 		return err
 	}
+	if err := in.reserveUpload(p); err != nil {
+		return err
+	}
 	if err := in.begin(p); err != nil {
+		p.memory.Release()
 		return err
 	}
 	s.awaitEnd()
@@ -137,6 +142,33 @@ func (in *inProcessConn) invoke(p *pipe, request, resp any, options []grpc.CallO
 	return s.RecvMsg(resp)
 }
 
+// reserveUpload makes a DirectClient's large request wait for memory, as flow control does on a
+// connection. The call itself would refuse it. The gateway has waited before it read the body.
+func (in *inProcessConn) reserveUpload(p *pipe) error {
+	budget, size := in.srv.budget, int64(p.requests.bytes-prefixBytes)
+	if p.client == nil || !budget.IsLarge(size) {
+		return nil
+	}
+	granted := make(web.Grant)
+	claim := budget.RequestClaim(size)
+	claim.Client = p.peer.Host
+	claim.Owner = granted
+	claim.Mode = serve.Wait
+	claim.Upload = true
+	if budget.Reserve(&p.memory, claim) {
+		return nil
+	}
+	select {
+	case <-granted:
+		return nil
+	case <-p.ctx.Done():
+	case <-p.client.Done():
+	case <-p.server.Done():
+	}
+	p.memory.Release()
+	return cmp.Or(p.abandoned(), core.ErrNotProposable)
+}
+
 // begin runs a call until it must wait.
 func (in *inProcessConn) begin(p *pipe) error {
 	in.mu.Lock()
@@ -145,7 +177,10 @@ func (in *inProcessConn) begin(p *pipe) error {
 		in.running.Add(1)
 	}
 	in.mu.Unlock()
-	if refusing {
+	switch {
+	case refusing && p.client != nil:
+		return core.ErrNotProposable // clientv3 repeats even a write, which then waits for a reopen
+	case refusing:
 		return errStopped
 	}
 	if p.delivery != nil {

@@ -36,9 +36,10 @@ type pipe struct {
 	ctx, server context.Context
 	// client ends when a DirectClient is closed. It is nil for a call of the gateway.
 	client context.Context
-	// delivery is the HTTP request that the call is for, or nil. memory is that of its body.
+	// delivery is the HTTP request that the call is for, or nil.
 	delivery *web.Delivery
-	memory   serve.Reservation
+	// memory is that of a large request, until the call takes it over.
+	memory serve.Reservation
 
 	// mu guards the fields below. It is not held while the call runs or is woken.
 	mu      sync.Mutex

@@ -238,18 +238,21 @@ func (m *bodyMemory) reserveHeader(r *http.Request) (held bool) {
 		m.budget.ReserveInput(&m.delivery.Header, int64(bytes), m.client)
 }
 
-// grant is the serve.Owner of a reservation that never stalls.
-type grant chan struct{}
+// Grant is the serve.Owner of a reservation that never stalls.
+type Grant chan struct{}
 
-func (g grant) Wake() { close(g) }
-func (grant) Evict()  {}
+// Wake closes g.
+func (g Grant) Wake() { close(g) }
+
+// Evict implements serve.Owner.
+func (Grant) Evict() {}
 
 // reserveDecoded waits until r holds the memory for decoding a message.
 func (m *bodyMemory) reserveDecoded(r *serve.Reservation, bytes int64) error {
 	if bytes <= freeBytes {
 		return nil
 	}
-	for granted := make(grant); ; {
+	for granted := make(Grant); ; {
 		held, err := m.budget.ReserveDecoded(r, serve.Writes, bytes, m.client, granted)
 		if held || err != nil {
 			return err

@@ -52,11 +52,16 @@ func (l *LeaderChange) Response(member Local) (*v3electionpb.LeaderResponse, err
 func (l *LeaderChange) Effort(member Local) Effort {
 	v := member.AcquireView()
 	defer v.Release()
-	if estimateRange(l.request(v), v) > 0 {
+	request := l.request(v)
+	result, err := v.Range(request)
+	if err != nil || result.Size() > maxInlineLeaderBytes || estimateRange(request, v) > 0 {
 		return Offloaded
 	}
 	return Inline
 }
+
+// maxInlineLeaderBytes bounds a leader's key-value that is copied Inline, once for each observer.
+const maxInlineLeaderBytes = 4 << 10
 
 // request returns the read of the leader's key.
 func (l *LeaderChange) request(v *statemachine.View) *pb.RangeRequest {

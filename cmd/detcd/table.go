@@ -360,7 +360,8 @@ var flagTable = []spec{
 			"and a negative value disables the limit. See docs/sizing.md."},
 	{group: groupDetcd, name: "memory-budget-bytes", kind: kindBytes, def: "0", field: "MemoryBudget",
 		help: "Memory for keys, small values and history. Above it, values of 256 bytes or more " +
-			"move to disk. 0 means half the memory limit, or a quarter of the machine's memory " +
+			"move to disk. The value cache takes at most a quarter. " +
+			"0 means half the memory limit, or a quarter of the machine's memory " +
 			"without a limit, with 12 MiB of it for history. A negative value disables the " +
 			"budget."},
 	{group: groupDetcd, name: "retain-log", kind: kindString, def: "",

@@ -112,7 +112,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with: {go-version-file: go.mod}
-      - run: make -s bench-features | tee features.txt
+      - run: make bench-features -s | tee features.txt
         shell: bash # with pipefail
       - if: always()
         run: (echo '```'; cat features.txt; echo '```') >> "$GITHUB_STEP_SUMMARY"

@@ -311,7 +311,9 @@ func TestWatch_MemoryOfEventsIsUsedAgainWhenSent(t *testing.T) {
 
 // Several revisions come in one response, which stays below what clients take; also where a watcher takes fragments. Large ones come alone.
 func TestWatch_PacksRevisions(t *testing.T) {
-	for _, c := range []struct{ revisions, bytes, responses int }{{68, 60 << 10, 4}, {10, 700 << 10, 10}} {
+	for _, c := range []struct{ revisions, bytes, responses int }{
+		{560, 7 << 10, 4}, {10, 8 << 10, 10}, {10, 700 << 10, 10},
+	} {
 		b := apitest.NewSingle()
 		address := opened(t, b, func(c *Config) { c.Limits.MaxRequestBytes = 1 << 20 })
 		for range c.revisions {

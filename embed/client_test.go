@@ -14,7 +14,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -31,7 +30,7 @@ func startClient(t *testing.T) *clientv3.Client {
 		c.UnsafeNoFsync = true
 		c.BcryptCost = 4
 	}})
-	return m.Client().WithLogger(zap.NewNop())
+	return m.Client()
 }
 
 func TestClient_NeedsNoConnection(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/detcd/detcd/netio/apiserver"
@@ -41,7 +40,7 @@ func failOnce(t *testing.T, err error) (_ *clientv3.Client, calls *int) {
 	c, newErr := newClient(api, remoteListener{bufconn.Listen(1)})
 	must(t, newErr)
 	t.Cleanup(func() { must(t, c.Close()) })
-	return c.WithLogger(zap.NewNop()), calls
+	return c, calls
 }
 
 // remoteListener has an address to which Admitter.Admit applies.

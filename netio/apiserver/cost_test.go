@@ -3,7 +3,10 @@
 package apiserver
 
 import (
+	"fmt"
+	"net/http/httptest"
 	"runtime"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -111,4 +114,23 @@ func TestCost_KeepAlive(t *testing.T) {
 		all.until(func() bool { return all.answers == 1 })
 	})
 	bound{14.4, 660}.hold(t, "a keep-alive", allocations, bytes)
+}
+
+// Decoding a list into messages would allocate several times for each key.
+func TestCost_JSONList(t *testing.T) {
+	b := apitest.NewSingle()
+	srv, _ := listeningAPIServer(t, b, nil)
+	for i := range 1000 {
+		b.Put(fmt.Sprint("k", i), "v")
+	}
+	allocations, _ := spent(20, func() {
+		w, body := httptest.NewRecorder(), strings.NewReader(`{"key":"aw==","range_end":"bA=="}`)
+		srv.web.Main().ServeHTTP(w, httptest.NewRequest("POST", "/v3/kv/range", body))
+		if !strings.HasSuffix(w.Body.String(), `"count":"1000"}`) {
+			t.Fatal(w.Body)
+		}
+	})
+	if allocations > 500 {
+		t.Errorf("a list of 1,000 keys allocates %.0f times", allocations)
+	}
 }

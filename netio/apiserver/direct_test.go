@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http/httptest"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -137,25 +136,6 @@ func TestDirect_AStreamBuffersLikeAConnection(t *testing.T) {
 			t.Fatalf("got %v", r)
 		}
 		notified[r.WatchId] = true
-	}
-}
-
-// Decoding a list into messages would allocate several times for each key.
-func TestCost_JSONList(t *testing.T) {
-	b := apitest.NewSingle()
-	srv, _ := listeningAPIServer(t, b, nil)
-	for i := range 1000 {
-		b.Put(fmt.Sprint("k", i), "v")
-	}
-	allocations, _ := spent(20, func() {
-		w, body := httptest.NewRecorder(), strings.NewReader(`{"key":"aw==","range_end":"bA=="}`)
-		srv.web.Main().ServeHTTP(w, httptest.NewRequest("POST", "/v3/kv/range", body))
-		if !strings.HasSuffix(w.Body.String(), `"count":"1000"}`) {
-			t.Fatal(w.Body)
-		}
-	})
-	if allocations > 500 {
-		t.Errorf("a list of 1,000 keys allocates %.0f times", allocations)
 	}
 }
 

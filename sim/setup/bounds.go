@@ -193,6 +193,7 @@ func (se *Setup) resetPipelineLimits() {
 	l.LeaseOpsPerMessage = 0
 	l.LeaseSpan = 0
 	l.ValueBacklogBytes = 0
+	l.RunAheadBytes = 0
 	l.AppendBytes = 0
 	l.AppendsInFlight = 0
 	l.AppendsInFlightBytes = 0

@@ -117,7 +117,6 @@ func (s clientStream) RecvMsg(v any) error {
 	if err != nil {
 		return err
 	}
-	defer data.Free()
 	m, err := messageOf(v)
 	switch {
 	case err != nil:
@@ -125,6 +124,9 @@ func (s clientStream) RecvMsg(v any) error {
 		err = s.delivery.Transcode(data, m, s.method.kind != unaryKind)
 	default:
 		err = frontend.DecodeResponse(data, m)
+	}
+	data.Free() // before the release, after which the stream reuses the parts
+	if s.delivery == nil {
 		s.mu.Lock()
 		s.releaseResponse()
 		s.mu.Unlock()

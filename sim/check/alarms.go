@@ -29,7 +29,9 @@ func (c *Checks) checkAlarmCleared(proposer uint64, r *pb.InternalRaftRequest) {
 	i := slices.IndexFunc(c.Replicas, func(s *cluster.Replica) bool {
 		return uint64(s.Peer.ID) == a.GetMemberID()
 	})
-	if i < 0 || c.Replicas[i].Removed || c.Replicas[i].Process == nil || c.Setup.DialByAddress {
+	// A stopping member has left Raft, although its last backup upload may keep it running.
+	if i < 0 || c.Replicas[i].Removed || c.Replicas[i].Process == nil || c.Replicas[i].Stopping ||
+		c.Setup.DialByAddress {
 		return
 	}
 	ledAt, behind := c.Led[c.Replicas[i].Process.Member.Status().Applied+1]

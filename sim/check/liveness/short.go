@@ -77,16 +77,18 @@ func CheckShort(clients *client.Clients, stop func(s *cluster.Replica, done func
 	faulty := 1
 	switch rng.Weighted([]int{12, 2 * (len(c.Replicas) - 3), 6, 1}) {
 	case 1:
-		faulty = len(c.Replicas) / 2
-		// Several faults are guaranteed only progress.
-		c.stepDeadline = c.Setup.RequestTimeout()
-		c.progressOnly = true
+		faulty = (len(c.Replicas) - 1) / 2 // the largest minority
 	case 2:
 		c.checkEqual(rng)
 		return
 	case 3:
 		c.checkCompactionFreesDisk(rng)
 		return
+	}
+	if faulty > 1 {
+		// Several faults are guaranteed only progress.
+		c.stepDeadline = c.Setup.RequestTimeout()
+		c.progressOnly = true
 	}
 	for _, s := range c.candidates[:len(c.Replicas)-faulty] {
 		c.add(s)

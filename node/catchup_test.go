@@ -81,6 +81,26 @@ func TestCatchUp_FromTheSegments(t *testing.T) {
 	}
 }
 
+func TestCatchUp_AnEmptyMemberGetsTheStateInsteadOfTheWAL(t *testing.T) {
+	for _, inMemory := range []bool{false, true} {
+		c := newCluster(t, 3, func(c *core.Config) {
+			if !inMemory {
+				keepOnDisk(c)
+			}
+		})
+		l := c.elect(1).raised()
+		l.fill(100)
+		if floor := l.member.log.Floor(); floor != 0 {
+			t.Fatalf("the WAL begins after entry %d", floor)
+		}
+		sent := c.countSnapshots()
+		c.until("the learner has caught up", level(l, l.addLearner()))
+		if _, readers := l.member.log.CatchUps(); readers != 0 || (*sent == 0) != inMemory {
+			t.Errorf("entries in memory: %v; %d snapshots, %d WAL readers", inMemory, *sent, readers)
+		}
+	}
+}
+
 // What gets lost on the way is sent again.
 func TestCatchUp_OverALossyNetwork(t *testing.T) {
 	c := newCluster(t, 3, keepOnDisk)

@@ -77,7 +77,7 @@ func (c *catchUpTask) AfterApply(uint64) {
 	var readers []*followerReader
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if port.MemberID(id) == c.env.ID() || pr.State == tracker.StateSnapshot ||
-			pr.Next <= c.entries.floor || pr.Next > c.entries.base.index {
+			!c.entries.serves(pr.Next) || pr.Next > c.entries.base.index {
 			return
 		}
 		if c.followerFull(port.MemberID(id)) {

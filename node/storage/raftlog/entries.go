@@ -66,9 +66,16 @@ func (s *entryStore) InitialState() (*raftpb.HardState, *raftpb.ConfState, error
 	return s.hardState, s.confState(), nil
 }
 
+// serves reports whether a follower that needs the entries from next on gets them, and not a
+// snapshot. An empty member gets none from the WAL. The state is no larger than all entries, and
+// the member writes its large values once instead of twice.
+func (s *entryStore) serves(next uint64) bool {
+	return next > s.floor && (next > 1 || s.base.index == 0)
+}
+
 // Entries implements raft.Storage.
 func (s *entryStore) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
-	if lo <= s.floor {
+	if !s.serves(lo) {
 		return nil, raft.ErrCompacted
 	}
 	if hi > s.last()+1 {

@@ -217,7 +217,7 @@ func TestSource_BoundsTheDiskReadsOfAJob(t *testing.T) {
 		s := newSource(Snapshot{State: state, Compress: true, Stored: true}, options)
 		for job := range 2 * passedChunks {
 			before := state.DiskReads()
-			err := s.read(options.Window).err
+			err := s.read(options.Window, false).err
 			reads := state.DiskReads() - before
 			if err != nil || reads < maxJobReads.Get() || reads > 2*maxJobReads.Get() {
 				t.Fatalf("%s: job %d has %d reads, and error %v", name, job, reads, err)

@@ -31,7 +31,7 @@
 // The flags are 1 for the last chunk, and 2 for the first chunk of a compressed stream. In such a
 // stream each chunk's data is an independent Zstandard frame of at most 2 MiB of content, which
 // bounds the receiver's memory. Flag 4 marks the first chunk of a stream with stored forms. There
-// a chunk's data may also be a zero byte, a CRC-32C and uncompressed content.
+// a chunk's data may also be a zero byte, a CRC-32C and uncompressed content, as on a fast link.
 //
 // Concurrency: a Sender and a Receiver belong to one member, and are called only on its event loop.
 // Disk I/O runs on lanes.

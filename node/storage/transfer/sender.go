@@ -208,8 +208,9 @@ func (s *Sender) readAhead(o *outgoing) {
 	}
 	o.reading = true
 	source := o.source
+	fast := isFast(int64(o.base)*int64(s.options.ChunkBytes), s.leader.Now().Sub(o.startedAt))
 	var result readResult
-	s.options.Lane.Run(func() { result = source.read(maxChunks) }, func() {
+	s.options.Lane.Run(func() { result = source.read(maxChunks, fast) }, func() {
 		o.reading = false
 		if !slices.Contains(s.outgoing, o) {
 			markReadDiscarded.Hit()

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"io"
+	"time"
 
 	"github.com/detcd/detcd/internal/mark"
 )
@@ -31,6 +32,18 @@ func (s *source) hasReadsLeft() bool { return s.state.DiskReads() < s.readLimit 
 // they are. Stored forms are mostly compressed or encrypted already.
 const minSavingDivisor, passedChunks = 16, 15
 
+// Compression takes more CPU time than the rest of a transfer, so it is for slow links only. A link
+// counts as fast for the first graceMilliseconds, and then while it averages fastBytesPerSecond.
+const fastBytesPerSecond = 32 << 20
+
+var graceMilliseconds = mark.NewThreshold("transfer.graceMilliseconds", 1, 1000)
+
+// isFast judges a link by the bytes that it has delivered since the transfer began.
+func isFast(delivered int64, elapsed time.Duration) bool {
+	late := elapsed.Milliseconds() - int64(graceMilliseconds.Get())
+	return delivered >= late*(fastBytesPerSecond/1000)
+}
+
 // readResult holds the data of consecutive chunks. last is set if they end the state. The data is
 // invalid after an error.
 type readResult struct {
@@ -50,8 +63,12 @@ func newSource(snapshot Snapshot, o SenderOptions) *source {
 	return s
 }
 
-// read returns the data of 1 to maxChunks chunks.
-func (s *source) read(maxChunks int) (result readResult) {
+// read returns the data of 1 to maxChunks chunks. For a fast link it skips compression, if the
+// stream allows that.
+func (s *source) read(maxChunks int, fastLink bool) (result readResult) {
+	if fastLink && s.mayPass {
+		s.passing = max(s.passing, maxChunks)
+	}
 	s.readLimit = s.state.DiskReads() + maxJobReads.Get()
 	for bytesRead := 0; len(result.data) < maxChunks && bytesRead < s.readBytes && !result.last; {
 		data, n, err := s.next()

@@ -52,6 +52,7 @@ type leader struct {
 	ends []bool // what Sent was told
 	// compress is what the leader says of the follower.
 	compress bool
+	stored   bool // Snapshot.Stored
 }
 
 type follower struct {
@@ -267,6 +268,8 @@ func (l *leader) start(m *statemachine.Machine, term uint64) *sent {
 		l.t.Fatal(err)
 	}
 	s := &sent{ReadCloser: m.Published().Snapshot(), t: l.t}
-	l.Start(followerID, 1, Snapshot{Index: index, Message: encoded, State: s, Compress: l.compress})
+	l.Start(followerID, 1, Snapshot{
+		Index: index, Message: encoded, State: s, Compress: l.compress, Stored: l.stored,
+	})
 	return s
 }

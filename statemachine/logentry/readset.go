@@ -16,6 +16,14 @@ import (
 // readSetField is the protobuf field number of a read set, far above etcd's own numbers.
 const readSetField = 9000
 
+var readSetTag = protowire.AppendTag(nil, readSetField, protowire.BytesType)
+
+// isReadSet reports whether fields are exactly one read set, as Encode frames it.
+func isReadSet(fields []byte) bool {
+	field, _ := onlyField(fields)
+	return field != 0 && bytes.HasPrefix(fields, readSetTag)
+}
+
 // NoLargeValues is the LargeSize of a read set that covers no value. Every member then reads the
 // values itself while it applies the request.
 const NoLargeValues = math.MaxInt32
@@ -113,7 +121,7 @@ func (rs *ReadSet) Encode(r *pb.InternalRaftRequest) []byte {
 		b = binary.AppendUvarint(b, uint64(k.ModRevision))
 		b = codec.AppendString(b, k.Value)
 	}
-	return protowire.AppendBytes(protowire.AppendTag(nil, readSetField, protowire.BytesType), b)
+	return protowire.AppendBytes(bytes.Clone(readSetTag), b)
 }
 
 // DecodeReadSet returns the read set that r carries, or nil if it has none. The result shares r's

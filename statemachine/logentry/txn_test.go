@@ -58,7 +58,8 @@ func sampleTxns(t testing.TB) [][]byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return append(kubernetesWrites(t), mixed)
+	readSet := (&ReadSet{Revision: 7, LargeSize: 1025}).Encode(mixedTxn())
+	return append(kubernetesWrites(t), mixed, append(bytes.Clone(mixed), readSet...))
 }
 
 // readsAsTheLibrary fails if decodeTxnRequest accepts data, and package proto disagrees.

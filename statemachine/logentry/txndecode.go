@@ -21,11 +21,15 @@ const (
 // fails, proto.Unmarshal must decide.
 func DecodeTxn(data []byte, r *pb.TxnRequest) Decoding { return new(txnDecoder).decode(1, data, r) }
 
-// decodeTxnRequest decodes a request that has only a transaction. For any other input it returns
-// nil, so that proto.Unmarshal can handle it.
+// decodeTxnRequest decodes a request that has only a transaction, and perhaps its read set. For any
+// other input it returns nil, so that proto.Unmarshal can handle it.
 func decodeTxnRequest(data []byte) *pb.InternalRaftRequest {
-	field, body := onlyField(data)
-	if field != pbfield.Bytes|requestTxn {
+	r := pbfield.Read(data)
+	if !r.Next() || r.Field != pbfield.Bytes|requestTxn {
+		return nil
+	}
+	body, readSet := r.Bytes, r.Rest()
+	if len(readSet) > 0 && !isReadSet(readSet) {
 		return nil
 	}
 	var all struct {
@@ -37,6 +41,9 @@ func decodeTxnRequest(data []byte) *pb.InternalRaftRequest {
 		return nil
 	}
 	all.request.Txn = &all.txn
+	if len(readSet) > 0 {
+		all.request.ProtoReflect().SetUnknown(readSet)
+	}
 	return &all.request
 }
 

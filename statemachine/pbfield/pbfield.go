@@ -7,7 +7,11 @@
 // Concurrency: a Reader is for one goroutine.
 package pbfield
 
-import "google.golang.org/protobuf/encoding/protowire"
+import (
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // MessageSize returns the size of a field with a message of n bytes, even an empty one.
 func MessageSize(n int) int { return 1 + protowire.SizeBytes(n) }
@@ -86,6 +90,9 @@ type Reader struct {
 
 // Read returns a reader positioned before a message's first field.
 func Read(message []byte) Reader { return Reader{message: message} }
+
+// Rest returns the fields after the current one. It has no spare capacity.
+func (r *Reader) Rest() []byte { return slices.Clip(r.message[r.offset:]) }
 
 // Next advances to the next field. It returns false at the end, or on malformed input.
 func (r *Reader) Next() bool {

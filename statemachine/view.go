@@ -2,6 +2,7 @@ package statemachine
 
 import (
 	"slices"
+	"unsafe"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -186,19 +187,13 @@ func (v *View) LeasesFrom(from int64, f func(logentry.Lease) bool) {
 	v.leases.Ascend(logentry.Lease{ID: from}, f)
 }
 
-// LeaseKeys returns the sorted keys attached to a lease. They share one allocation.
+// LeaseKeys returns the sorted keys attached to a lease. They must not be modified.
 func (v *View) LeaseKeys(id int64) (keys [][]byte) {
-	n, size := 0, 0
-	v.eachLeaseKey(id, func(key string) {
-		n++
-		size += len(key)
-	})
+	n := 0
+	v.eachLeaseKey(id, func(string) { n++ })
 	keys = slices.Grow(keys, n)
-	buf := make([]byte, size)
 	v.eachLeaseKey(id, func(key string) {
-		n := copy(buf, key)
-		keys = append(keys, buf[:n:n])
-		buf = buf[n:]
+		keys = append(keys, unsafe.Slice(unsafe.StringData(key), len(key)))
 	})
 	return keys
 }

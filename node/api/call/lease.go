@@ -2,6 +2,7 @@ package call
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/internal/mark"
 	"github.com/detcd/detcd/node/lease"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/statemachine"
 )
 
@@ -122,34 +124,29 @@ var LeaseLeases = Unary[*pb.LeaseLeasesRequest, *pb.LeaseLeasesResponse]{
 
 // listLeases returns the leases of v: those with a deadline in its order, and then the others.
 func listLeases(v *statemachine.View, deadlines []lease.Deadline) []*pb.LeaseStatus {
-	deadlines = slices.DeleteFunc(deadlines, func(d lease.Deadline) bool {
-		_, exists := v.Lease(d.ID)
-		return !exists // it is newer than the view
-	})
-	slices.SortFunc(deadlines, func(a, b lease.Deadline) int {
-		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID))
-	})
-	slab := make([]pb.LeaseStatus, v.LeaseCount())
-	list := make([]*pb.LeaseStatus, 0, len(slab))
-	add := func(id int64) {
-		status := &slab[len(list)]
-		status.ID = id
-		list = append(list, status)
-	}
+	ends := make(map[int64]port.Instant, len(deadlines)) // it may have leases that are newer than v
 	for _, d := range deadlines {
-		add(d.ID)
+		ends[d.ID] = d.At
 	}
-	if len(list) == len(slab) {
-		return list
-	}
-	listed := make(map[int64]bool, len(deadlines))
-	for _, d := range deadlines {
-		listed[d.ID] = true
-	}
+	leases := make([]lease.Deadline, 0, v.LeaseCount())
 	for l := range v.Leases {
-		if !listed[l.ID] {
-			add(l.ID)
+		end, known := ends[l.ID]
+		if !known {
+			end = math.MaxInt64
 		}
+		leases = append(leases, lease.Deadline{ID: l.ID, At: end})
+	}
+	slices.SortFunc(leases, func(a, b lease.Deadline) int {
+		if a.At != b.At {
+			return cmp.Compare(a.At, b.At)
+		}
+		return cmp.Compare(a.ID, b.ID)
+	})
+	slab := make([]pb.LeaseStatus, len(leases))
+	list := make([]*pb.LeaseStatus, len(leases))
+	for i, l := range leases {
+		slab[i].ID = l.ID
+		list[i] = &slab[i]
 	}
 	return list
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/detcd/detcd/statemachine/pbfield"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // DecodeResponse decodes a response for an in-process client. The values of watch events are not
@@ -46,8 +47,6 @@ func appendSharedEvent(m *pb.WatchResponse, parts mem.BufferSlice) error {
 const (
 	responseEvents                  = pbfield.Bytes | 11
 	eventType, eventKV, eventPrevKV = pbfield.Int | 1, pbfield.Bytes | 2, pbfield.Bytes | 3
-	kvKey, kvValue, kvLease         = pbfield.Bytes | 1, pbfield.Bytes | 5, pbfield.Int | 6
-	kvCreate, kvMod, kvVersion      = pbfield.Int | 2, pbfield.Int | 3, pbfield.Int | 4
 )
 
 func appendEvents(m *pb.WatchResponse, b []byte) error {
@@ -80,24 +79,6 @@ func readEvent(b []byte, e *mvccpb.Event) bool {
 }
 
 func readKeyValue(b []byte) (*mvccpb.KeyValue, bool) {
-	r, kv := pbfield.Read(b), &mvccpb.KeyValue{}
-	for r.Next() {
-		switch r.Field {
-		case kvKey:
-			kv.Key = r.Bytes
-		case kvCreate:
-			kv.CreateRevision = r.Int
-		case kvMod:
-			kv.ModRevision = r.Int
-		case kvVersion:
-			kv.Version = r.Int
-		case kvValue:
-			kv.Value = r.Bytes
-		case kvLease:
-			kv.Lease = r.Int
-		default:
-			return nil, false
-		}
-	}
-	return kv, !r.Bad
+	kv, err := store.CheckKeyValue(b)
+	return kv.Message(), err == nil
 }

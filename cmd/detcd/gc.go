@@ -18,6 +18,8 @@ const (
 	minGarbageBytes = 8 << 20
 	maxGarbageBytes = 32 << 20
 	cycleInterval   = 500 * time.Millisecond
+	// minHeapBytes is the least that Go applies GOGC to. Before the first cycle, no byte is live.
+	minHeapBytes = 4 << 20
 	// Garbage may always reach 1/garbageDivisor of the live heap.
 	garbageDivisor    = 8
 	idleCheckInterval = time.Second
@@ -32,9 +34,9 @@ const (
 // allocatedBytes is the allocation per cycleInterval. A cycle is slow if many bytes contain
 // pointers, as with many leases, so the garbage may also reach twice pointerBytes.
 func gcPercent(liveBytes, pointerBytes, allocatedBytes uint64) int {
-	liveBytes = max(liveBytes, 1)
-	headroom := min(max(allocatedBytes, 2*pointerBytes, minGarbageBytes), maxGarbageBytes)
-	headroom = max(min(headroom, liveBytes), liveBytes/garbageDivisor) // a small heap stays small
+	liveBytes = max(liveBytes, minHeapBytes)
+	atRest := min(max(2*pointerBytes, minGarbageBytes), liveBytes) // a small heap stays small
+	headroom := max(min(max(allocatedBytes, atRest), maxGarbageBytes), liveBytes/garbageDivisor)
 	return int(max(1, 100*headroom/liveBytes))
 }
 

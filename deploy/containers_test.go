@@ -1,11 +1,8 @@
 package deploy_test
 
 import (
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -52,6 +49,10 @@ func TestCompose_MembersFitTogether(t *testing.T) {
 	if len(c.Services) != 3 {
 		t.Errorf("%d services", len(c.Services))
 	}
+	images := regexp.MustCompile(`ghcr\.io/\S+`) // also in the header's commands
+	for _, image := range images.FindAllString(read(t, "compose/compose.yaml"), -1) {
+		checkImage(t, "compose.yaml", image)
+	}
 	published := map[string]bool{}
 	for name, s := range c.Services {
 		where := "compose.yaml, " + name
@@ -61,8 +62,8 @@ func TestCompose_MembersFitTogether(t *testing.T) {
 		if told["name"] != name || told["initial-advertise-peer-urls"] != "https://"+name+":"+ports["listen-peer-urls"] {
 			t.Errorf("%s: the member is %q, at %s", where, told["name"], told["initial-advertise-peer-urls"])
 		}
-		if told["peer-cert-allowed-cn"] != strings.Join(slices.Sorted(maps.Keys(c.Services)), ",") {
-			t.Errorf("%s: the peer port admits %q", where, told["peer-cert-allowed-cn"])
+		if told["peer-trusted-ca-file"] == told["trusted-ca-file"] {
+			t.Errorf("%s: the peer port trusts the clients' CA", where)
 		}
 		client := clientFlags(t).settings(t, where, nil, s.Environment)
 		if client["endpoints"] != "https://localhost:"+ports["listen-client-urls"] {
@@ -77,9 +78,14 @@ func TestCompose_MembersFitTogether(t *testing.T) {
 		if _, declared := c.Volumes[volume]; !declared || volume != name {
 			t.Errorf("%s: the data in %s is on volume %q", where, told["data-dir"], volume)
 		}
-		for _, file := range []string{told["cert-file"], told["key-file"], told["trusted-ca-file"], told["peer-cert-file"], told["peer-key-file"], told["peer-trusted-ca-file"], client["cert"], client["key"], client["cacert"]} {
-			if mounts[filepath.Dir(file)] != "./tls/"+name {
+		for _, file := range []string{told["cert-file"], told["key-file"], told["trusted-ca-file"], told["peer-cert-file"], told["peer-key-file"], told["peer-trusted-ca-file"]} {
+			if mounts[filepath.Dir(file)] != "./tls/members/"+name {
 				t.Errorf("%s: %q is not among the certificates, which are at %v", where, file, mounts)
+			}
+		}
+		for _, file := range []string{client["cert"], client["key"], client["cacert"]} {
+			if mounts[filepath.Dir(file)] != "./tls/clients/client" {
+				t.Errorf("%s: %q is not among the client's files: %v", where, file, mounts)
 			}
 		}
 		for _, p := range s.Ports {
@@ -100,44 +106,6 @@ func TestCompose_TheOldToolReadsIt(t *testing.T) {
 	}
 	if said, err := exec.Command(tool, "--file", "compose/compose.yaml", "config", "--quiet").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, said)
-	}
-}
-
-// The script makes the files that compose.yaml names, each member's certificate is for its name, and clients' are signed by the same authority.
-func TestCompose_TheScriptMakesTheCertificates(t *testing.T) {
-	if version, err := exec.Command("openssl", "version").Output(); err != nil || !strings.HasPrefix(string(version), "OpenSSL 3") {
-		t.Skipf("needs openssl 3, and there is %q, error %v", version, err)
-	}
-	dir := t.TempDir()
-	script := filepath.Join(dir, "certificates.sh")
-	if err := os.WriteFile(script, []byte(read(t, "compose/certificates.sh")), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if said, err := exec.Command("sh", script).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, said)
-	}
-	for _, who := range []string{"m1", "m2", "m3", "client"} {
-		own := filepath.Join(dir, "tls", who)
-		trusted := x509.NewCertPool()
-		if !trusted.AppendCertsFromPEM([]byte(read(t, filepath.Join(own, "ca.pem")))) {
-			t.Errorf("%s: no authority", who)
-		}
-		block, _ := pem.Decode([]byte(read(t, filepath.Join(own, "cert.pem"))))
-		certificate, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-			if _, err := certificate.Verify(x509.VerifyOptions{Roots: trusted, DNSName: who, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
-				t.Errorf("%s: %v", who, err)
-			}
-		}
-		if key, err := os.Stat(filepath.Join(own, "key.pem")); err != nil || key.Mode().Perm() != 0o644 {
-			t.Errorf("%s: a container can't read the key: %v, error %v", who, key, err)
-		}
-	}
-	if all, err := os.Stat(filepath.Join(dir, "tls")); err != nil || all.Mode().Perm() != 0o700 {
-		t.Errorf("others on the machine can read the keys: %v, error %v", all, err)
 	}
 }
 

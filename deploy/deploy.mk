@@ -46,10 +46,10 @@ KUBE := 1.36 1.37
 APISERVERS := $(CURDIR)/$(BIN)/kubernetes
 
 e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, SERVER=/path/to/etcd to test etcd)
-	$(BUILD) -o $(BIN)/ ./cmd/detcd
+	$(BUILD) -o $(BIN)/ ./cmd/detcd ./cmd/detcdutl
 	@mkdir -p $(APISERVERS); for v in $(KUBE); do echo "build kube-apiserver $$v"; cd $(CURDIR)/deploy/kubernetes/e2e/apiserver-$$v && \
 		$(GO) build -ldflags "-X k8s.io/component-base/version.gitVersion=$$($(GO) list -m -f '{{.Version}}' k8s.io/kubernetes)" -o $(APISERVERS)/kube-apiserver-$$v k8s.io/kubernetes/cmd/kube-apiserver || exit 1; done
-	cd deploy/kubernetes/e2e && DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
+	cd deploy/kubernetes/e2e && DETCDUTL=$(CURDIR)/$(BIN)/detcdutl DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
 
 $(DIST)/%: FORCE # OS-ARCH, with the released binaries
 	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) $(BUILD) -trimpath -buildvcs=false -ldflags "-s $(LDFLAGS) -X github.com/detcd/detcd/sim.installedAs=detcd-sim" -o $@/ $(RELEASED)
@@ -68,7 +68,7 @@ _shares: $(HOST)
 # Messages name pages by their path in the repository, so packages and archives keep that layout.
 DOCS := README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png deploy/README.md \
 	deploy/alerts.yaml deploy/grafana/*.json deploy/kubeadm/*.yaml deploy/kubernetes/*.yaml \
-	deploy/systemd/* $(addprefix deploy/compose/,.env certificates.sh compose.yaml)
+	deploy/systemd/* $(addprefix deploy/compose/,.env compose.yaml)
 
 _dist-docs:
 	@rm -rf "$(DIST)/doc" && mkdir -p "$(DIST)/doc"

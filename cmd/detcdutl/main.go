@@ -81,7 +81,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	cobra.EnablePrefixMatching = true // as in etcdutl
 	root := &cobra.Command{
 		Use:           name,
-		Short:         "Offline tool for detcd data directories, snapshots and backups.",
+		Short:         "Offline tool for detcd data directories, snapshots, backups and certificates.",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
@@ -94,7 +94,7 @@ func rootCommand(name string, out io.Writer) *cobra.Command {
 	_ = root.RegisterFlagCompletionFunc("write-out", cobra.FixedCompletions(show.Formats, cobra.ShellCompDirectiveDefault))
 	root.AddCommand(
 		verifyCommand(p), walCommand(p), hashKVCommand(p), recoverCommand(out), restoreCommand(p), snapshotCommand(p),
-		backupCommand(p), importCommand(out), exportCommand(out), setAsideCommand(out),
+		backupCommand(p), importCommand(out), exportCommand(out), setAsideCommand(out), certsCommand(out),
 		defragCommand(out), migrateCommand(out), versionCommand(out), completionCommand(name, out),
 	)
 	for _, c := range root.Commands() {

@@ -1,9 +1,17 @@
-# A three-member test cluster with mTLS on one machine. Run ./certificates.sh first.
+# A three-member test cluster with mTLS on one machine.
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 #
+# Run these commands in this directory. Repeating them renews the certificates. With rootless
+# Docker, pass --user 0. chmod lets the containers' user read its keys; their parent directories
+# stay private.
+#
+#   mkdir -p tls
+#   docker run --rm --user "$(id -u):$(id -g)" -v "$PWD/tls:$PWD/tls" ghcr.io/detcd/detcd:0.4.0 \
+#     detcdutl certs "$PWD/tls" --client client \
+#     --member m1=localhost:12379,m1 --member m2=localhost:22379,m2 --member m3=localhost:32379,m3
+#   chmod -R a+rX tls/members/* tls/clients/client
 #   docker compose up -d
-#   export ETCDCTL_ENDPOINTS=https://localhost:12379,https://localhost:22379,https://localhost:32379
-#   export ETCDCTL_CACERT=tls/client/ca.pem ETCDCTL_CERT=tls/client/cert.pem ETCDCTL_KEY=tls/client/key.pem
+#   set -a && . tls/clients/client/client.env && set +a
 #   detcdctl endpoint status -w table
 
 x-member: &member
@@ -25,20 +33,19 @@ x-environment: &environment
   ETCD_INITIAL_CLUSTER_TOKEN: compose
   ETCD_LISTEN_PEER_URLS: https://0.0.0.0:2380
   ETCD_LISTEN_CLIENT_URLS: https://0.0.0.0:2379
-  ETCD_CERT_FILE: /tls/cert.pem
-  ETCD_KEY_FILE: /tls/key.pem
+  ETCD_CERT_FILE: /tls/member.pem
+  ETCD_KEY_FILE: /tls/member.key
   ETCD_TRUSTED_CA_FILE: /tls/ca.pem
   ETCD_CLIENT_CERT_AUTH: "true"
-  ETCD_PEER_CERT_FILE: /tls/cert.pem
-  ETCD_PEER_KEY_FILE: /tls/key.pem
-  ETCD_PEER_TRUSTED_CA_FILE: /tls/ca.pem
+  ETCD_PEER_CERT_FILE: /tls/peer.pem
+  ETCD_PEER_KEY_FILE: /tls/peer.key
+  ETCD_PEER_TRUSTED_CA_FILE: /tls/peer-ca.pem
   ETCD_PEER_CLIENT_CERT_AUTH: "true"
-  ETCD_PEER_CERT_ALLOWED_CN: m1,m2,m3 # the same CA signs the client's certificate
   # For detcdctl in the container: the health check, and `docker compose exec m1 detcdctl ...`
   ETCDCTL_ENDPOINTS: https://localhost:2379
-  ETCDCTL_CACERT: /tls/ca.pem
-  ETCDCTL_CERT: /tls/cert.pem
-  ETCDCTL_KEY: /tls/key.pem
+  ETCDCTL_CACERT: /client/ca.pem
+  ETCDCTL_CERT: /client/client.pem
+  ETCDCTL_KEY: /client/client.key
 
 services:
   m1:
@@ -49,7 +56,7 @@ services:
       ETCD_INITIAL_ADVERTISE_PEER_URLS: https://m1:2380
       ETCD_ADVERTISE_CLIENT_URLS: https://m1:2379
     ports: ["127.0.0.1:12379:2379"]
-    volumes: ["m1:/var/lib/etcd", "./tls/m1:/tls:ro"]
+    volumes: ["m1:/var/lib/etcd", "./tls/members/m1:/tls:ro", "./tls/clients/client:/client:ro"]
   m2:
     <<: *member
     environment:
@@ -58,7 +65,7 @@ services:
       ETCD_INITIAL_ADVERTISE_PEER_URLS: https://m2:2380
       ETCD_ADVERTISE_CLIENT_URLS: https://m2:2379
     ports: ["127.0.0.1:22379:2379"]
-    volumes: ["m2:/var/lib/etcd", "./tls/m2:/tls:ro"]
+    volumes: ["m2:/var/lib/etcd", "./tls/members/m2:/tls:ro", "./tls/clients/client:/client:ro"]
   m3:
     <<: *member
     environment:
@@ -67,7 +74,7 @@ services:
       ETCD_INITIAL_ADVERTISE_PEER_URLS: https://m3:2380
       ETCD_ADVERTISE_CLIENT_URLS: https://m3:2379
     ports: ["127.0.0.1:32379:2379"]
-    volumes: ["m3:/var/lib/etcd", "./tls/m3:/tls:ro"]
+    volumes: ["m3:/var/lib/etcd", "./tls/members/m3:/tls:ro", "./tls/clients/client:/client:ro"]
 
 volumes:
   m1:

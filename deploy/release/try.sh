@@ -54,7 +54,6 @@ if command -v dockerd >/dev/null && docker compose version; then
   docker load --input "$dist/detcd_${version}_image_linux_$arch.tar"
   cp -r "$deploy/compose" "$work/compose"
   cd "$work/compose"
-  ./certificates.sh 2>>"$work/log"
   detcdctl() { "$dist/linux-$arch/detcdctl" "$@"; }
   export ETCDCTL_COMMAND_TIMEOUT=120s # the members may still be starting
   sed -n 's/^#   //p' compose.yaml >commands # the commands in its header

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v2"
 
+	"github.com/detcd/detcd/internal/shellword"
 	"github.com/detcd/detcd/internal/testutil/suite"
 )
 
@@ -20,12 +21,13 @@ type described struct {
 	variables map[string]string
 }
 
-// The members of compose.yaml find and trust each other, with the certificates that its script makes.
+// The members of compose.yaml find and trust each other, with the certificates that the commands
+// in its header create.
 func TestDeploy_Compose(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	ownFiles(t)
 	t.Parallel()
-	needsNetworkOfItsOwn(t, "bash", "openssl", "unshare", "mount")
+	needsNetworkOfItsOwn(t, "bash", "unshare", "mount")
 	var composition struct {
 		Services map[string]struct{ Environment map[string]string }
 	}
@@ -33,16 +35,41 @@ func TestDeploy_Compose(t *testing.T) {
 	var members []described
 	for name, s := range composition.Services {
 		for variable, value := range s.Environment {
-			s.Environment[variable] = strings.NewReplacer("/tls/", "tls/"+name+"/", "/var/lib/etcd/", name+"-").Replace(value)
+			s.Environment[variable] = strings.NewReplacer("/tls/", "tls/members/"+name+"/",
+				"/client/", "tls/clients/client/", "/var/lib/etcd/", name+"-").Replace(value)
 		}
 		members = append(members, described{host: name, variables: s.Environment})
 	}
-	script, err := os.ReadFile("../../deploy/compose/certificates.sh")
+	text, err := os.ReadFile("../../deploy/compose/compose.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := fmt.Sprintf("cat > certificates.sh <<'END'\n%sEND\nsh certificates.sh\n", script)
-	runDeployed(t, members, before, "export ETCDCTL_CACERT=tls/client/ca.pem ETCDCTL_CERT=tls/client/cert.pem ETCDCTL_KEY=tls/client/key.pem", "https", "")
+	header := ""
+	for line := range strings.Lines(string(text)) {
+		if command, ok := strings.CutPrefix(line, "#   "); ok {
+			header += command
+		}
+	}
+	before, after, _ := strings.Cut(header, "docker compose up -d\n")
+	settings, _, _ := strings.Cut(after, "\n")
+	// `make packages-test` runs them with the real docker.
+	docker := fmt.Sprintf("docker() { until [ $1 = detcdutl ]; do shift; done; shift; %s \"$@\"; }\n",
+		shellword.Quote(ownUtl(t)))
+	check := `[ $ETCDCTL_ENDPOINTS = https://localhost:12379,https://localhost:22379,https://localhost:32379 ]`
+	healthCheck := "env"
+	for variable, value := range composition.Services["m1"].Environment {
+		if strings.HasPrefix(variable, "ETCDCTL_") && variable != "ETCDCTL_ENDPOINTS" {
+			healthCheck += " " + variable + "=" + value
+		}
+	}
+	// The health check must also pass after a renewal, and with authentication.
+	runDeployed(t, members, docker+before, settings+"\n"+check, "https", before+`
+[ -z "$(find tls/members/* tls/clients/client ! -perm -o=r)" ]
+[ -z "$(find tls/* -maxdepth 0 -perm /go=rwx)" ]
+detcdctl user add root:secret
+detcdctl user grant-role root root
+detcdctl auth enable
+`+healthCheck+" detcdctl endpoint health")
 }
 
 // Those of the StatefulSet find each other, and answer its probes.

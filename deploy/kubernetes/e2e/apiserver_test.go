@@ -73,15 +73,15 @@ func startAPIServer(t *testing.T, program, tls string, members []*member) *apiSe
 		t.Fatal(err)
 	}
 	p := start(t, filepath.Base(program), program,
-		"--etcd-servers="+strings.Join(endpoints, ","), "--etcd-cafile="+tls+"/client/ca.pem", "--etcd-certfile="+tls+"/client/cert.pem", "--etcd-keyfile="+tls+"/client/key.pem",
+		"--etcd-servers="+strings.Join(endpoints, ","), "--etcd-cafile="+tls+"/clients/client/ca.pem", "--etcd-certfile="+tls+"/clients/client/client.pem", "--etcd-keyfile="+tls+"/clients/client/client.key",
 		"--etcd-compaction-interval="+compactEvery.String(), "--event-ttl=3s",
 		"--watch-cache-sizes=configmaps#0", // so that lists and watches of ConfigMaps are asked of the store, and those of all else come from the cache
 		"--bind-address=127.0.0.1", "--secure-port="+port, "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none",
-		"--tls-cert-file="+tls+"/m1/cert.pem", "--tls-private-key-file="+tls+"/m1/key.pem", "--cert-dir="+dir,
+		"--tls-cert-file="+tls+"/members/m1/member.pem", "--tls-private-key-file="+tls+"/members/m1/member.key", "--cert-dir="+dir,
 		"--authorization-mode=RBAC", "--token-auth-file="+tokens, "--service-cluster-ip-range=10.96.0.0/16",
-		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+tls+"/m1/cert.pem", "--service-account-signing-key-file="+tls+"/m1/key.pem")
+		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+tls+"/members/m1/member.pem", "--service-account-signing-key-file="+tls+"/members/m1/member.key")
 	client, err := kubernetes.NewForConfig(&rest.Config{
-		Host: "https://" + address, BearerToken: "a-token", TLSClientConfig: rest.TLSClientConfig{CAFile: tls + "/m1/ca.pem"}, QPS: -1,
+		Host: "https://" + address, BearerToken: "a-token", TLSClientConfig: rest.TLSClientConfig{CAFile: tls + "/members/m1/ca.pem"}, QPS: -1,
 	})
 	if err != nil {
 		t.Fatal(err)

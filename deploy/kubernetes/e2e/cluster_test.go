@@ -27,22 +27,17 @@ func eventually(t testing.TB, what string, try func() error) {
 	}
 }
 
-// certificates makes an authority, certificates for servers (m1, m2, m3) and one for clients, with the script of deploy/compose. It returns their directory.
+// certificates creates those of the members m1, m2 and m3 and of a client, and returns their
+// directory.
 func certificates(t testing.TB) string {
 	t.Helper()
-	script, err := os.ReadFile("../../compose/certificates.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	path := filepath.Join(dir, "certificates.sh")
-	if err := os.WriteFile(path, script, 0o700); err != nil {
-		t.Fatal(err)
+	cmd := exec.Command(os.Getenv("DETCDUTL"), "certs", dir, "--client=client",
+		"--member=m1=127.0.0.1,m2=127.0.0.1,m3=127.0.0.1")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("$DETCDUTL certs: %v\n%s", err, out)
 	}
-	if said, err := exec.Command("sh", path).CombinedOutput(); err != nil {
-		t.Fatalf("certificates.sh, which needs openssl 3: %v\n%s", err, said)
-	}
-	return filepath.Join(dir, "tls")
+	return dir
 }
 
 // process is a program that runs, and is started again with the same command.
@@ -87,13 +82,13 @@ func startMembers(t testing.TB, server, tls string, count int) []*member {
 	for i := range count {
 		name := fmt.Sprintf("m%d", i+1)
 		client, peer, metrics := "https://"+addresses[3*i], "https://"+addresses[3*i+1], "http://"+addresses[3*i+2]
-		certs := filepath.Join(tls, name)
+		certs := filepath.Join(tls, "members", name)
 		members = append(members, &member{client: client, metrics: metrics, process: start(t, name, server,
 			"--name="+name, "--data-dir="+filepath.Join(t.TempDir(), name), "--feature-gates=InitialCorruptCheck=true", "--snapshot-count=10000", "--watch-progress-notify-interval=5s",
 			"--listen-client-urls="+client, "--advertise-client-urls="+client, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--listen-metrics-urls="+metrics,
 			"--initial-cluster="+strings.Join(cluster, ","),
-			"--cert-file="+certs+"/cert.pem", "--key-file="+certs+"/key.pem", "--trusted-ca-file="+certs+"/ca.pem", "--client-cert-auth=true",
-			"--peer-cert-file="+certs+"/cert.pem", "--peer-key-file="+certs+"/key.pem", "--peer-trusted-ca-file="+certs+"/ca.pem", "--peer-client-cert-auth=true")})
+			"--cert-file="+certs+"/member.pem", "--key-file="+certs+"/member.key", "--trusted-ca-file="+certs+"/ca.pem", "--client-cert-auth=true",
+			"--peer-cert-file="+certs+"/peer.pem", "--peer-key-file="+certs+"/peer.key", "--peer-trusted-ca-file="+certs+"/peer-ca.pem", "--peer-client-cert-auth=true")})
 	}
 	for _, m := range members {
 		m.awaitReady()

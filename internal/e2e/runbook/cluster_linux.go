@@ -35,6 +35,10 @@ func (se *Service) configure(name string, port int) {
 		se.Set(prefix+"CERT_FILE=/etc/detcd/member.pem", prefix+"KEY_FILE=/etc/detcd/member.key",
 			prefix+"TRUSTED_CA_FILE=/etc/detcd/ca.pem", prefix+"CLIENT_CERT_AUTH=true")
 	}
+	// A machine that has the files of `detcdutl certs` uses those.
+	if generated := readEnvironmentFile(se.Machine.Path("/etc/detcd/member.env")); generated != nil {
+		se.Set(generated...)
+	}
 }
 
 // Bootstrap starts a new cluster, enables authentication, and starts the writer.

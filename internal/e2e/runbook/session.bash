@@ -30,7 +30,13 @@ scp() {
     fi
     args+=("$arg")
   done
-  cp "${args[@]}"
+  cp "${args[@]}" || return
+  # The paths in a generated environment file are those of the machine that receives it.
+  for path in "${args[@]:0:$#-1}"; do
+    if [[ $path = *.env ]]; then
+      sed -i "s|=/etc/|=${arg%%/etc/*}/etc/|" "$arg/${path##*/}"
+    fi
+  done
 }
 
 # A test can redefine ssh around runbook_ssh, to inject a fault.

@@ -2,10 +2,9 @@
 # The image is not public yet: build it with `make image`, and load it (deploy/README.md).
 #
 # Run these commands in this directory. Repeating them renews the certificates. With rootless
-# Docker, pass --user 0. chmod lets the containers' user read its keys; their parent directories
-# stay private.
+# Docker, pass --user 0. chmod lets the containers' user read its keys; tls itself stays private.
 #
-#   mkdir -p tls
+#   install -d -m 700 tls
 #   docker run --rm --user "$(id -u):$(id -g)" -v "$PWD/tls:$PWD/tls" ghcr.io/detcd/detcd:0.4.0 \
 #     detcdutl certs "$PWD/tls" --client client \
 #     --member m1=localhost:12379,m1 --member m2=localhost:22379,m2 --member m3=localhost:32379,m3

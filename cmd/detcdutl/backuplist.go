@@ -8,16 +8,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/node/backup/archive"
 )
 
 // backupListCommand lists the restorable intervals, from object names alone.
 func backupListCommand(p *printer) *cobra.Command {
-	var src bucketSource
+	var src backups.Source
 	c := &cobra.Command{
 		Use:   "list URL",
 		Short: "Show what can be restored from a bucket, and the gaps",
@@ -35,11 +35,11 @@ may be inferred from its oldest object, and be wrong once its beginning has been
 Output formats: simple, json.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
+			return src.WithCatalogs(args[0], 0, c.ErrOrStderr(), func(b backups.Bucket, catalogs []*archive.Catalog) error {
 				var text strings.Builder
 				histories := []seriesListing{}
 				all := catalogs
-				if src.series != "" {
+				if src.Series != "" {
 					all = relatedSeries(b, catalogs[0])
 				}
 				related := newLineage(all)
@@ -53,13 +53,13 @@ Output formats: simple, json.`,
 					histories = append(histories, l)
 				}
 				if len(catalogs) == 0 {
-					fmt.Fprintf(&text, "%v.\n", errNoBackups(b))
+					fmt.Fprintf(&text, "%v.\n", backups.NoneError(b))
 				}
 				return p.print(show.Custom(text.String(), map[string]any{"histories": histories}))
 			})
 		},
 	}
-	src.addListFlags(c.Flags())
+	src.AddListFlags(c.Flags())
 	return c
 }
 
@@ -168,7 +168,7 @@ func listingOf(c *archive.Catalog, spans []archive.RestorableInterval) seriesLis
 	}
 	later := slices.DeleteFunc(objects, func(o archive.Object) bool { return o.Index <= end.Index })
 	if len(later) > 0 {
-		l.Beyond = &unrestorableTail{len(later), pointOf(newestPoint(c)), missingAfter(c, end)}
+		l.Beyond = &unrestorableTail{len(later), pointOf(backups.NewestPoint(c)), missingAfter(c, end)}
 	}
 	return l
 }
@@ -178,12 +178,13 @@ func missingAfter(c *archive.Catalog, end archive.Point) string {
 	if end.Index == 0 {
 		return fmt.Sprintf("a base in %s/%s/", c.History, archive.FullBackup)
 	}
-	last := cmp.Or(c.MissingAfter(end.Index), newestPoint(c).Index)
+	last := cmp.Or(c.MissingAfter(end.Index), backups.NewestPoint(c).Index)
 	return fmt.Sprintf("entries %d to %d in %s/%s/", end.Index+1, last, c.History, archive.Log)
 }
 
 func (l *seriesListing) write(w io.Writer) {
-	fmt.Fprintf(w, "Series %s: %s, %s\n", l.History, pluralize(l.Objects, "object"), formatBytes(l.Bytes))
+	fmt.Fprintf(w, "Series %s: %s, %s\n", l.History, pluralize(l.Objects, "object"),
+		backups.FormatBytes(l.Bytes))
 	if l.Origin != nil {
 		fmt.Fprintf(w, "  origin   %v\n", l.Origin)
 	}
@@ -210,11 +211,9 @@ func (l *seriesListing) write(w io.Writer) {
 			pluralize(b.Objects, "object"), b.To, b.Missing)
 	}
 	for _, f := range l.EtcdFiles {
-		fmt.Fprintf(w, "  etcdutl  %s, %s\n", f.Name, formatBytes(f.Bytes))
+		fmt.Fprintf(w, "  etcdutl  %s, %s\n", f.Name, backups.FormatBytes(f.Bytes))
 	}
 }
-
-func formatBytes(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
 
 // pluralize formats a count with a noun whose plural ends in s.
 func pluralize(n int, noun string) string {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 )
@@ -164,10 +165,10 @@ func (l *lineage) successors(series string) (successors []*archive.Catalog) {
 
 // relatedSeries returns a series and the bucket's others. Credentials may cover only the one, so a
 // failure to list the others is merely reported.
-func relatedSeries(b retryingBucket, series *archive.Catalog) []*archive.Catalog {
+func relatedSeries(b backups.Bucket, series *archive.Catalog) []*archive.Catalog {
 	all, err := outlineAll(b, *series)
 	if err != nil {
-		fmt.Fprintf(b.stderr, "Warning: the other backup series cannot be compared: %v\n", err)
+		fmt.Fprintf(b.Stderr, "Warning: the other backup series cannot be compared: %v\n", err)
 		return []*archive.Catalog{series}
 	}
 	return all
@@ -176,7 +177,7 @@ func relatedSeries(b retryingBucket, series *archive.Catalog) []*archive.Catalog
 // outlineAll lists all full backups of each series, but only the log after the last. That skips
 // most of a bucket. The log of known is not listed again.
 func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, err error) {
-	b = cacheListings(b)
+	b = backups.CacheListings(b)
 	names, err := archive.ListSeries(b)
 	if err != nil {
 		return nil, err
@@ -232,8 +233,8 @@ func (l *lineage) warnings(series, expected string) (warnings []string) {
 		}
 		origin := l.origins[c.History]
 		warnings = append(warnings, fmt.Sprintf("series %s has a successor. Series %s, which "+
-			"ends at %v%s, %v.", series, c.History, newestPoint(c), writtenBy(c.Head().Writer),
-			origin))
+			"ends at %v%s, %v.", series, c.History, backups.NewestPoint(c),
+			backups.WrittenBy(c.Head().Writer), origin))
 		if origin.Kind == originSameLog && origin.Diverged && origin.Series == series {
 			warnings = append(warnings, fmt.Sprintf("series %s may have had two writers: what "+
 				"follows %v may be a clone's.", series, origin.From))

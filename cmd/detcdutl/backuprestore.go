@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
@@ -18,7 +18,7 @@ import (
 
 // bucketRestore holds the flags of a restore from a bucket.
 type bucketRestore struct {
-	bucketSource
+	backups.Source
 	restoration offlinedir.RestoreOptions
 	revisions   *revisionFlags
 	toIndex     uint64
@@ -29,7 +29,7 @@ type bucketRestore struct {
 // flags returns the flags that are invalid with a data directory.
 func (r *bucketRestore) flags() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
-	r.addReadFlags(f)
+	r.AddReadFlags(f)
 	f.Uint64Var(&r.toIndex, "to-entry", 0, "target Raft `index`")
 	f.StringVar(&r.restoration.Name, "name", "default", "this member's name")
 	f.StringVar(&r.restoration.InitialCluster, "initial-cluster", "",
@@ -89,91 +89,42 @@ func changedFlags(f *pflag.FlagSet, names ...string) (found []string) {
 func (r *bucketRestore) run(
 	url string, target offline.RecoveryTarget, p *printer, stderr io.Writer,
 ) error {
-	fromIndex := cmp.Or(target.Index, math.MaxUint64)
-	if target.Revision != 0 || !target.Time.IsZero() {
-		fromIndex = fromOldestBackup // only the whole log shows whether a leader's clock or revision went back
-	}
-	return r.withCatalogs(url, fromIndex, stderr, func(b retryingBucket, catalogs []*archive.Catalog) error {
-		if len(catalogs) == 0 {
-			return errNoBackups(b)
-		}
-		if len(catalogs) > 1 {
-			return fmt.Errorf("%s has %d backup series: choose one. %s%s",
-				b, len(catalogs), whichSeries, formatChoices(catalogs))
-		}
-		series := catalogs[0]
+	return r.WithSeries(url, target, stderr, func(b backups.Bucket, series *archive.Catalog) error {
 		r.related = newLineage(relatedSeries(b, series))
 		// The download may be long, so this comes first, with a bump's likely start revision.
 		start := r.revisions.start
 		if r.revisions.bump > 0 {
-			start = newestPoint(series).Revision + int64(r.revisions.bump)
+			start = backups.NewestPoint(series).Revision + int64(r.revisions.bump)
 		}
-		printWarnings(b.stderr, r.seriesWarnings(series, start))
+		printWarnings(b.Stderr, r.seriesWarnings(series, start))
 		known := r.related.highestRevision()
 		revisions, err := r.revisions.choose(time.Now(), known, r.restoration.DataDir)
 		if err != nil {
 			return err
 		}
 		r.restoration.Revisions = revisions
-		if target == (offline.RecoveryTarget{}) && r.branch == "" {
-			target.Index = newestPoint(series).Index
-		}
+		target = b.Resolve(series, target)
 		if target.Index != 0 || target.Revision != 0 {
-			fmt.Fprintf(b.stderr, "To restore other members in parallel, use: %s\n",
+			fmt.Fprintf(b.Stderr, "To restore other members in parallel, use: %s\n",
 				r.sameStateFlags(series, target.Revision, target.Index))
 		}
-		err = r.restore(b, series, target, p)
-		if r.branch != "" {
-			return err // all objects were listed
-		}
-		if !errors.As(err, new(*offline.UnreachableError)) && !errors.As(err, new(*offline.ObjectError)) {
-			return err
-		}
-		full, listErr := archive.ListFrom(b, series.History, fromOldestBackup)
-		if listErr != nil || len(full.FullBackups) <= len(series.FullBackups) {
-			return errors.Join(err, listErr)
-		}
-		return r.restoreFromOlder(b, full, target, p, err)
+		return b.Restore(series, func(series *archive.Catalog) error {
+			return r.restore(b, series, target, p)
+		})
 	})
 }
 
-// restoreFromOlder repeats a failed restore with all full backups of its series. It skips the
-// objects that were unreadable, as each has already cost the whole --retry-timeout.
-func (r *bucketRestore) restoreFromOlder(b retryingBucket, series *archive.Catalog,
-	target offline.RecoveryTarget, p *printer, failure error) error {
-	var skipped []*offline.ObjectError
-	if unreachable, ok := errors.AsType[*offline.UnreachableError](failure); ok {
-		for _, bad := range unreachable.Bad {
-			if bad.Unreadable() {
-				reportSkipped(b.stderr, bad)
-				series = series.Without(bad.Object)
-				skipped = append(skipped, bad)
-			}
-		}
-	}
-	fmt.Fprintln(b.stderr, "An object is unusable. Retrying with older full backups.")
-	err := r.restore(b, series, target, p)
-	if unreachable, ok := errors.AsType[*offline.UnreachableError](err); ok && len(skipped) > 0 {
-		unreachable.Bad = append(skipped, unreachable.Bad...)
-		return unreachable
-	}
-	return err
-}
-
-// fromOldestBackup makes archive.ListFrom start with the oldest full backup.
-const fromOldestBackup = 1
-
-func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, target offline.RecoveryTarget,
-	p *printer) error {
-	uploaded, stop := withProgress(b, series)
+func (r *bucketRestore) restore(b backups.Bucket, series *archive.Catalog,
+	target offline.RecoveryTarget, p *printer) error {
+	uploaded, stop := backups.WithProgress(b, series)
 	result, reached, err := offlinedir.RestoreContinuous(r.restoration, uploaded, target)
 	stop()
 	if err != nil {
 		return err
 	}
-	warnIfFrozen(b.stderr, result)
+	warnIfFrozen(b.Stderr, result)
 	if target.Revision != 0 && reached.Index < series.End().Index {
-		fmt.Fprintf(b.stderr, "Note: changes to users, roles, authentication and leases have no "+
+		fmt.Fprintf(b.Stderr, "Note: changes to users, roles, authentication and leases have no "+
 			"revision. Any made after the write of revision %d are not restored.\n", target.Revision)
 	}
 	out := &strings.Builder{}
@@ -200,7 +151,7 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 		warnings = append(warnings, fmt.Sprintf("revisions go backwards: the bucket has revision "+
 			"%d, and the new cluster begins at %d. %s", known, result.Revision, advice))
 	}
-	defer printWarnings(b.stderr, warnings) // last, where they are seen
+	defer printWarnings(b.Stderr, warnings) // last, where they are seen
 	flags := r.sameStateFlags(series, target.Revision, reached.Index)
 	fmt.Fprintf(out, "Other members get the same state with: %s\n", flags)
 	return p.printRestored(out.String(), restoreResult{
@@ -212,22 +163,17 @@ func (r *bucketRestore) restore(b retryingBucket, series *archive.Catalog, targe
 	})
 }
 
-// whichSeries says how to identify a cluster's series.
-const whichSeries = "Yours is the last value of the metric detcd_backup_series_info, and the " +
-	"last that its members have logged, or else the last that its hosts wrote. The newest may be " +
-	"a clone's."
-
 // seriesWarnings returns the reasons to doubt the chosen series, and how to resolve them. start
 // is the new cluster's first revision if it skips any, or 0.
 func (r *bucketRestore) seriesWarnings(series *archive.Catalog, start int64) []string {
 	running := r.related.begunAt(start, series.History)
 	warnings := r.related.warnings(series.History, running)
 	if len(warnings) > 0 {
-		warnings = append(warnings, "check the series. "+whichSeries)
+		warnings = append(warnings, "check the series. "+backups.WhichSeries)
 	}
-	if r.branch != "" {
+	if r.Branch != "" {
 		warnings = append(warnings, fmt.Sprintf("series %s has had two writers: check that your "+
-			"members' hosts uploaded branch %s.", series.History, r.branch))
+			"members' hosts uploaded branch %s.", series.History, r.Branch))
 	}
 	return warnings
 }
@@ -245,8 +191,8 @@ func (r *bucketRestore) sameStateFlags(c *archive.Catalog, revision int64, index
 		flags = fmt.Sprint("--to-revision ", revision)
 	}
 	flags += r.revisions.sameState()
-	if r.branch != "" {
-		flags = "--branch " + r.branch + " " + flags
+	if r.Branch != "" {
+		flags = "--branch " + r.Branch + " " + flags
 	}
 	return "--series " + c.History + " " + flags
 }

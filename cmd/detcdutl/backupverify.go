@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
@@ -19,7 +20,7 @@ import (
 
 // backupVerifyCommand reads and replays all backups in a bucket.
 func backupVerifyCommand(p *printer) *cobra.Command {
-	var src bucketSource
+	var src backups.Source
 	c := &cobra.Command{
 		Use:   "verify URL",
 		Short: "Read all backups in a bucket, replay them, and compare the hashes",
@@ -37,24 +38,24 @@ Output formats: simple, json.`,
 			if err := (&printer{io.Discard, p.format}).print(show.Custom("", nil)); err != nil {
 				return err
 			}
-			return src.withCatalogs(args[0], 0, c.ErrOrStderr(), func(b retryingBucket, catalogs []*archive.Catalog) error {
+			return src.WithCatalogs(args[0], 0, c.ErrOrStderr(), func(b backups.Bucket, catalogs []*archive.Catalog) error {
 				if len(catalogs) == 0 {
-					return errNoBackups(b)
+					return backups.NoneError(b)
 				}
 				var results []verifyResult
 				for _, series := range catalogs {
-					uploaded, stop := withProgress(b, series)
+					uploaded, stop := backups.WithProgress(b, series)
 					replayed, err := offlinedir.VerifyContinuous(uploaded)
 					stop()
-					warnIfOverdue(b.stderr, series)
+					warnIfOverdue(b.Stderr, series)
 					results = append(results, newVerifyResult(series, replayed, err))
 				}
-				newest := newestPoint(catalogs[len(catalogs)-1])
+				newest := backups.NewestPoint(catalogs[len(catalogs)-1])
 				return printVerifyResults(p, b, results, newest.Time())
 			})
 		},
 	}
-	src.addReadFlags(c.Flags())
+	src.AddReadFlags(c.Flags())
 	addDrill(c, &src, p)
 	return c
 }
@@ -129,7 +130,7 @@ func (v *verifyResult) problems() (lines []string) {
 }
 
 // printVerifyResults prints the restorable intervals, and returns the problems as an error.
-func printVerifyResults(p *printer, b retryingBucket, results []verifyResult,
+func printVerifyResults(p *printer, b backups.Bucket, results []verifyResult,
 	newest time.Time) error {
 	var text strings.Builder
 	var problems []string

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/backup/archive"
@@ -33,14 +34,14 @@ const drillPollInterval = 500 * time.Millisecond
 
 // drill holds the flags of a restore drill.
 type drill struct {
-	source      *bucketSource
+	source      *backups.Source
 	cluster     clusterClient
 	wait        time.Duration
 	metricsFile string
 }
 
 // addDrill makes --endpoints turn the verify command into a restore drill.
-func addDrill(c *cobra.Command, source *bucketSource, p *printer) {
+func addDrill(c *cobra.Command, source *backups.Source, p *printer) {
 	d := &drill{source: source}
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.AddFlagSet(d.cluster.newFlags())
@@ -110,7 +111,7 @@ func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.
 		return "", archive.Point{}, err
 	}
 	defer d.cluster.disconnect()
-	b, closeBucket, err := d.source.open(url, stderr)
+	b, closeBucket, err := d.source.Open(url, stderr)
 	if err != nil {
 		return "", archive.Point{}, err
 	}
@@ -118,10 +119,10 @@ func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.
 	var waited time.Duration // excludes listings and replays, which may take hours
 	return offlinedir.RunDrill(&offline.Drill{
 		Bucket: b,
-		Open:   func(c *archive.Catalog) (*offline.BucketReader, func()) { return withProgress(b, c) },
+		Open:   func(c *archive.Catalog) (*offline.BucketReader, func()) { return backups.WithProgress(b, c) },
 		Sample: func() (*inspectpb.BackupState, error) {
-			state, err := d.cluster.backupState(d.wait, b.stderr.reportRetry)
-			if err == nil && d.source.series != "" && d.source.series != state.GetSeries() {
+			state, err := d.cluster.backupState(d.wait, b.Stderr.ReportRetry)
+			if err == nil && d.source.Series != "" && d.source.Series != state.GetSeries() {
 				err = errors.New("omit --series: a drill reads the cluster's series, which is another")
 			}
 			return state, err
@@ -131,7 +132,7 @@ func (d *drill) compare(url string, stderr io.Writer) (series string, _ archive.
 				return false
 			}
 			if waited == 0 {
-				fmt.Fprintf(b.stderr, "Waiting up to %v for the cluster's next upload\n", d.wait)
+				fmt.Fprintf(b.Stderr, "Waiting up to %v for the cluster's next upload\n", d.wait)
 			}
 			time.Sleep(drillPollInterval)
 			waited += drillPollInterval

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/sim/world"
@@ -39,7 +40,7 @@ func TestCatalogs_ManyPowerLossesTakeFewListings(t *testing.T) {
 		}
 	}
 	counted := &listCounter{Bucket: b}
-	catalogs, err := allCatalogs(counted, math.MaxUint64)
+	catalogs, err := backups.AllCatalogs(counted, math.MaxUint64)
 	succeed(t, err)
 	_, err = outlineAll(counted, archive.Catalog{})
 	succeed(t, err)

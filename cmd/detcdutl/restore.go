@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 	"time"
 	_ "time/tzdata" // the container image has no zone files
@@ -14,13 +13,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/cmd/internal/parse"
-	"github.com/detcd/detcd/netio/bucket"
-	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
-	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
-	"github.com/detcd/detcd/node/storage/datadir"
 )
 
 // restoreCommand performs a point-in-time recovery into a new data directory.
@@ -52,7 +48,7 @@ entries. The result is a single-member cluster. Start it with the old member's f
 Output formats: simple, json.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if location, found := backupLocation(opts.From); found {
+			if location, found := backups.Location(opts.From); found {
 				target, err := fromBucket.parseFlags(c.Flags(), opts, toTime, c.ErrOrStderr())
 				if err = cmp.Or(err, revisions.check(c.ErrOrStderr(), c.Flags())); err != nil {
 					return err
@@ -170,27 +166,4 @@ func parseTime(text string, stderr io.Writer) (time.Time, error) {
 	}
 	fmt.Fprintf(stderr, "Restoring to %s.\n", t.UTC().Format(time.RFC3339Nano))
 	return t, nil
-}
-
-// backupLocation returns the argument for bucket.Open, if --from is a URL or a directory of
-// backups. If a directory also has a member's data, that takes precedence.
-func backupLocation(from string) (location string, found bool) {
-	if bucket.IsURL(from) {
-		return from, true
-	}
-	dir, err := filepath.Abs(from)
-	_, hasWAL := datadir.FindLog(disk.System, from)
-	if err != nil || from == "" || hasWAL || !datadir.Vacant(disk.System, from) {
-		return "", false
-	}
-	b, err := bucket.Open(dir, bucket.Options{})
-	if err != nil {
-		return "", false
-	}
-	defer b.Close() // it is only read
-	err = b.List("", "", func(name string, _ int64) bool {
-		_, found = archive.Parse(name)
-		return !found
-	})
-	return dir, found && err == nil
 }

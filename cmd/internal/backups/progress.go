@@ -1,4 +1,4 @@
-package main
+package backups
 
 import (
 	"fmt"
@@ -26,11 +26,11 @@ type progressBucket struct {
 	lastReport time.Time
 }
 
-// withProgress returns a backup series that prefetches and prints its progress, until stop is
+// WithProgress returns a backup series that prefetches and prints its progress, until stop is
 // called.
-func withProgress(b retryingBucket, c *archive.Catalog) (_ *offline.BucketReader, stop func()) {
+func WithProgress(b Bucket, c *archive.Catalog) (_ *offline.BucketReader, stop func()) {
 	prefetcher := fetch.NewPrefetcher(b, c)
-	p := &progressBucket{Bucket: prefetcher, out: b.stderr}
+	p := &progressBucket{Bucket: prefetcher, out: b.Stderr}
 	return &offline.BucketReader{Bucket: p, Direct: b.raw, Catalog: c, Progress: p.startObject,
 		Branch: b.branch,
 		OnSkip: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
@@ -45,21 +45,22 @@ func reportSkipped(out io.Writer, bad *offline.ObjectError) {
 	fmt.Fprintf(out, "%s: %v. Trying other objects with the same entries.\n", verdict, bad)
 }
 
-// syncWriter serializes the output of the replay and of parallel downloads.
-type syncWriter struct {
+// SyncWriter serializes the output of the replay and of parallel downloads.
+type SyncWriter struct {
 	mu        sync.Mutex
 	out       io.Writer
 	lastRetry time.Time
 }
 
-func (w *syncWriter) Write(p []byte) (int, error) {
+// Write implements io.Writer.
+func (w *SyncWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.out.Write(p)
 }
 
-// reportRetry is rate-limited, as an outage fails all downloads at once.
-func (w *syncWriter) reportRetry(err error) {
+// ReportRetry is rate-limited, as an outage fails all downloads at once.
+func (w *SyncWriter) ReportRetry(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if time.Since(w.lastRetry) >= progressInterval {
@@ -69,7 +70,7 @@ func (w *syncWriter) reportRetry(err error) {
 }
 
 // mute silences downloads that outlive the command.
-func (w *syncWriter) mute() {
+func (w *SyncWriter) mute() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.out = io.Discard
@@ -86,7 +87,7 @@ func (p *progressBucket) startObject(o archive.Object) {
 func (p *progressBucket) report() {
 	p.lastReport = time.Now()
 	fmt.Fprintf(p.out, "Reading object %d, %s (%s stored); %s decompressed so far\n",
-		p.objects, p.current.Name(), formatBytes(p.current.Stored), formatBytes(p.bytes))
+		p.objects, p.current.Name(), FormatBytes(p.current.Stored), FormatBytes(p.bytes))
 }
 
 // Get implements port.Bucket.

@@ -1,4 +1,4 @@
-package main
+package backups
 
 import "github.com/detcd/detcd/node/port"
 
@@ -18,7 +18,8 @@ type listing struct {
 	complete bool
 }
 
-func cacheListings(b port.Bucket) port.Bucket {
+// CacheListings returns a bucket that repeats no listing.
+func CacheListings(b port.Bucket) port.Bucket {
 	return listingCache{b, map[listingStart]*listing{}}
 }
 

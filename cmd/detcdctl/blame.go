@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -19,12 +20,15 @@ client address and diff. With --prefix, show the changes to all keys with that p
 Times come from the clock of the member that received the write. Only root sees addresses.
 Imported versions have no author, and show "by unknown".
 
+` + historyFromHelp + `
+
 See also: history, restore.`
 
 func (a *app) blameCommand() *cobra.Command {
 	var limit int
 	var prefix bool
 	var view viewFlags
+	var backup historyFromFlags
 	c := &cobra.Command{
 		Use:   "blame [options] <key>",
 		Short: "Show who changed a key, when, and how",
@@ -35,6 +39,12 @@ func (a *app) blameCommand() *cobra.Command {
 			}
 			if limit < 0 {
 				return badArgs("--limit must not be negative")
+			}
+			if err := backup.check(cmd); err != nil {
+				return err
+			}
+			if backup.from != "" {
+				return a.blameFromBackup(cmd, &backup, args, prefix, limit, view)
 			}
 			if prefix {
 				return a.blamePrefix(cmd, args, limit, view)
@@ -55,6 +65,7 @@ func (a *app) blameCommand() *cobra.Command {
 	c.Flags().IntVar(&limit, "limit", 0, "maximum number of versions (0: no limit)")
 	c.Flags().BoolVar(&prefix, "prefix", false, "select all keys with the given prefix")
 	view.register(c.Flags())
+	backup.register(c)
 	return c
 }
 
@@ -82,15 +93,36 @@ func (a *app) blamePrefix(cmd *cobra.Command, args []string, limit int, view vie
 	if len(history.Events) == 0 {
 		fmt.Fprint(a.stderr, a.emptyHistoryHint(keys, history.CompactRevision))
 	}
-	first := 0
-	if limit > 0 {
-		first = max(0, len(history.Events)-limit)
-	}
+	first := firstShown(history, limit)
 	authors, err := a.fetchAuthors(keys, history.Events[first:])
 	if err != nil {
 		return orFailure(err, exitError)
 	}
 	return a.print(show.BlameRange(history, first, authors, a.view(view)))
+}
+
+// firstShown returns the index of the oldest event within --limit.
+func firstShown(history *pb.WatchResponse, limit int) int {
+	if limit == 0 {
+		return 0
+	}
+	return max(0, len(history.Events)-limit)
+}
+
+func (a *app) blameFromBackup(cmd *cobra.Command, f *historyFromFlags, args []string, prefix bool,
+	limit int, view viewFlags) error {
+	keys, err := newKeyScan(args, &request.RangeFlags{Prefix: prefix})
+	if err != nil {
+		return err
+	}
+	history, authors, err := a.backupHistory(cmd, f, keys, true)
+	if err != nil {
+		return err
+	}
+	if prefix {
+		return a.print(show.BlameRange(history, firstShown(history, limit), authors, a.view(view)))
+	}
+	return a.print(show.Blame([]byte(keys.key), show.Versions(history, authors), limit, a.view(view)))
 }
 
 // fetchVersions returns the versions of a key. It may exceed limit, as the last version's diff

@@ -25,12 +25,15 @@ const historyHelp = `List the changes to a key or range, oldest first, including
 Each line has the revision, PUT or DELETE, and the key. On a terminal it also has the time and
 author, if the server is detcd. Compaction discards earlier changes, but keeps each key's last value.
 
+` + historyFromHelp + `
+
 See also: blame, restore.`
 
 type historyFlags struct {
 	rangeFlags      request.RangeFlags
 	values, deleted bool
 	view            viewFlags
+	backup          historyFromFlags
 }
 
 func (a *app) historyCommand() *cobra.Command {
@@ -44,13 +47,20 @@ func (a *app) historyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := f.backup.check(cmd); err != nil {
+				return err
+			}
 			f.values = f.values || f.view.decodeRequested()
+			if f.backup.from != "" {
+				return a.historyFromBackup(cmd, keys, f)
+			}
 			return a.history(cmd, keys, f)
 		},
 	}
 	fs := c.Flags()
 	f.rangeFlags.Register(fs)
 	f.view.register(fs)
+	f.backup.register(c)
 	fs.BoolVar(&f.values, "values", false, "also show the values")
 	fs.BoolVar(&f.deleted, "deleted", false, "show only keys that are currently deleted")
 	return c
@@ -78,7 +88,7 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 		history.Events = filterDeleted(history.Events)
 	}
 	var authors show.Authors
-	if a.terminal && (a.printer.Simple() || a.printer.Format() == "table") {
+	if a.showsAuthors() {
 		authors, err = a.fetchAuthors(keys, history.Events)
 		if err != nil && !isUnknownMethod(err) { // etcd records no authors
 			fmt.Fprintln(a.stderr, "Warning: failed to get times and authors:", show.EscapeLines(err.Error()))
@@ -94,6 +104,25 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 			"them.")
 	}
 	return nil
+}
+
+func (a *app) historyFromBackup(cmd *cobra.Command, keys keyScan, f historyFlags) error {
+	history, authors, err := a.backupHistory(cmd, &f.backup, keys, f.values)
+	if err != nil {
+		return err
+	}
+	if f.deleted {
+		history.Events = filterDeleted(history.Events)
+	}
+	if !a.showsAuthors() {
+		authors = nil
+	}
+	return a.print(show.HistoryWithAuthors(history, authors, f.values, a.view(f.view)))
+}
+
+// showsAuthors reports whether history prints times and authors, which scripts do not expect.
+func (a *app) showsAuthors() bool {
+	return a.terminal && (a.printer.Simple() || a.printer.Format() == "table")
 }
 
 // emptyHistoryHint explains why keys have no history, on a terminal only. compacted is the revision

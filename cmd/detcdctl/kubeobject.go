@@ -22,6 +22,12 @@ func isBeingDeleted(object []byte) bool {
 	return kubeField(object, "metadata", "deletionTimestamp") != nil
 }
 
+// kubeUID returns an object's UID. It is empty for encrypted objects.
+func kubeUID(object []byte) string {
+	uid, _ := kubeField(object, "metadata", "uid").(string)
+	return uid
+}
+
 // defaultLeaseDuration is the default of --leader-elect-lease-duration.
 const defaultLeaseDuration = 15 * time.Second
 

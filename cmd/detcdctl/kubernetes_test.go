@@ -36,6 +36,22 @@ func startKubernetes(t *testing.T, flags ...string) (*kubetest.Cluster, undoing)
 // with the very objects that there were.
 func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 	kube, u := startKubernetes(t)
+	testDeletedNamespace(kube, u)
+}
+
+// The same commands work with --from after the API server's compaction, and newer objects stay.
+func TestKubernetes_DeletedNamespaceComesBackFromABucket(t *testing.T) {
+	kube, bucket := kubetest.New(t), "file://"+t.TempDir()
+	u, _ := startUndoing(t, serverBinary(t), "--backup-to="+bucket)
+	kube.StartAPIServer("http://"+u.address, "--etcd-compaction-interval=5s")
+	kube.Do("POST", "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`)
+	u.awaitUpload("--from=" + bucket)
+	testDeletedNamespace(kube, u, "--from="+bucket)
+}
+
+// testDeletedNamespace adds the flags in from to the manual's commands.
+func testDeletedNamespace(kube *kubetest.Cluster, u undoing, from ...string) {
+	t := u.T
 	kube.StartControllers()
 	for i := range shopDeployments {
 		kube.Do("POST", deployments, fmt.Sprintf(`{"metadata": {"name": "app-%d"}, "spec": {"replicas": %d,
@@ -47,6 +63,9 @@ func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 	const pods = shopDeployments * shopReplicas
 	kube.Eventually("the pods are there", func() error { return counted(kube, pods) })
 	before := shopObjects(kube)
+	if from != nil {
+		kube.Do("POST", shop+"/configmaps", `{"metadata": {"name": "recreated"}}`)
+	}
 
 	begun := kube.Do("DELETE", shop, "").Metadata.ResourceVersion
 	kube.Eventually("the namespace is gone", func() error {
@@ -59,9 +78,21 @@ func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 		t.Fatalf("the deletion has left %v", left)
 	}
 
+	if from != nil {
+		u.awaitUpload(from...)
+		last := fmt.Sprint("--to-revision=", u.do())
+		kube.Eventually("the deletion is compacted", func() error {
+			kube.Do("POST", "/api/v1/namespaces/default/configmaps", `{"metadata": {"generateName": "a"}}`)
+			if _, _, said := u.try("restore", "none", last); !strings.Contains(said, "--from") {
+				return fmt.Errorf("restore says %q", said)
+			}
+			return nil
+		})
+	}
+
 	// The page's first command shows the write that began the deletion; N is the revision before
 	// it.
-	blame := append(recipe(t, 0)[0], "--decode") // as on a terminal
+	blame := append(recipe(t, 0, from)[0], "--decode") // as on a terminal
 	shown := regexp.MustCompile(`(?m)^` + begun + ` PUT .*\n( .*\n)* .*deletionTimestamp`)
 	if out := u.ctl(blame...); !shown.MatchString(out) {
 		t.Fatalf("%q does not show revision %s:\n%s", blame, begun, out)
@@ -70,18 +101,25 @@ func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tooLate, commands := recipe(t, n+1), recipe(t, n-1)
+	tooLate, commands := recipe(t, n+1, from), recipe(t, n-1, from)
 	for want, command := range map[string][]string{
 		fmt.Sprint("The last revision before that is ", n-1): tooLate[1],
-		"Restore its key":                    commands[2],
-		"kube-controller-manager is running": {"restore", "--match=/registry/*/shop*", fmt.Sprint("--to-revision=", n-1)},
+		"Restore its key": commands[2],
+		"kube-controller-manager is running": append([]string{"restore", "--match=/registry/*/shop*",
+			fmt.Sprint("--to-revision=", n-1)}, from...),
 	} {
 		if code, _, said := u.try(command...); code != exitError || !strings.Contains(said, want) {
 			t.Fatalf("%q: exit %d, %s; want %q", command, code, said, want)
 		}
 	}
 	kube.StopControllers()
-	for _, command := range commands[1:] {
+	for i, command := range commands[1:] {
+		if i == 1 && from != nil { // the namespace is back, and gets newer objects
+			for _, name := range []string{"recreated", "new"} {
+				created := kube.Do("POST", shop+"/configmaps", `{"metadata": {"name": "`+name+`"}}`)
+				before[created.Metadata.UID] = shop + "/configmaps/" + name
+			}
+		}
 		out := u.ctl(command...)
 		if t.Logf("%q: %s", command, out[strings.LastIndex(out, "From revision"):]); !strings.Contains(out, "Done at") {
 			t.Fatal("it is not done")
@@ -120,7 +158,7 @@ func TestKubernetes_DeletedNamespaceComesBack(t *testing.T) {
 }
 
 // recipe returns the arguments of the commands that docs/undo.md has for a namespace, with n for N.
-func recipe(t *testing.T, n int) (commands [][]string) {
+func recipe(t *testing.T, n int, flags []string) (commands [][]string) {
 	page, err := os.ReadFile("../../docs/undo.md")
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +167,8 @@ func recipe(t *testing.T, n int) (commands [][]string) {
 	section, _, _ = strings.Cut(section, "\n#")
 	for line := range strings.Lines(section) {
 		if args, ok := strings.CutPrefix(line, "    detcdctl "); ok {
-			commands = append(commands, strings.Fields(strings.NewReplacer("'", "", " N", fmt.Sprint(" ", n)).Replace(args)))
+			args = strings.NewReplacer("'", "", " N", fmt.Sprint(" ", n)).Replace(args)
+			commands = append(commands, append(strings.Fields(args), flags...))
 		}
 	}
 	if len(commands) != 3 {

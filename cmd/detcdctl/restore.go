@@ -13,12 +13,14 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/detcd/detcd/cmd/detcdctl/request"
 	"github.com/detcd/detcd/cmd/detcdctl/show"
+	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/cmd/internal/parse"
 	"github.com/detcd/detcd/statemachine/inspect"
 )
@@ -35,7 +37,9 @@ Keys are reattached to their leases. A key whose lease has expired or was revoke
 Kubernetes: stop kube-controller-manager first, unless you restore a single object. Each object is
 written in its own transaction. See docs/undo.md for restoring a namespace.
 
-To restore a backup, use detcdutl.
+--from reads the old keys from a bucket or a snapshot file, so compactions do not matter. The
+target is then a point in that backup, by default its latest state. Only deleted keys are recreated,
+unless you pass --overwrite or --delete-new. To restore a whole cluster, use detcdutl.
 
 See also: find, history, blame.`
 
@@ -48,19 +52,30 @@ type restoreFlags struct {
 	revision             int64
 	maxTxnOps            int
 	view                 viewFlags
+
+	fromFlags
+	toEntry              uint64
+	overwrite, deleteNew bool
 }
 
 func (a *app) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	c := &cobra.Command{
-		Use:        "restore [options] (<key> [range_end] | --match=<pattern>) (--to-revision=<revision> | --to-time=<time>)",
-		Short:      "Undo changes: restore keys to an earlier revision or time",
+		Use:        "restore [options] (<key> [range_end] | --match=<pattern>) [--from=<backup>] [--to-revision=<revision> | --to-time=<time>]",
+		Short:      "Undo changes: restore keys from an earlier revision, a time or a backup",
 		Long:       restoreHelp,
 		SuggestFor: []string{"undo", "undelete", "revert", "rollback"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// An empty pattern, as from an unset shell variable, would match every key.
 			if cmd.Flags().Changed("match") && f.match == "" {
 				return badArgs("--match needs a pattern")
+			}
+			err := f.fromFlags.check(cmd)
+			if err == nil && f.from != "" {
+				err = f.checkBackupFlags(cmd.Flags().Changed)
+			}
+			if err != nil {
+				return err
 			}
 			r, err := a.newRestorer(f, args)
 			if err != nil {
@@ -85,6 +100,11 @@ func (a *app) restoreCommand() *cobra.Command {
 	fs.BoolVar(&f.force, "force", false, "skip the Kubernetes safety checks")
 	fs.IntVar(&f.maxTxnOps, "max-txn-ops", 128,
 		"maximum number of keys per transaction; must not exceed the server's --max-txn-ops")
+	f.fromFlags.register(c, func(ofBucket, ofEither *pflag.FlagSet) {
+		ofBucket.Uint64Var(&f.toEntry, "to-entry", 0, "target Raft `index`")
+		ofEither.BoolVar(&f.overwrite, "overwrite", false, "also revert keys that differ from it")
+		ofEither.BoolVar(&f.deleteNew, "delete-new", false, "also delete keys that it lacks")
+	})
 	return c
 }
 
@@ -94,17 +114,18 @@ type restorer struct {
 	keys       keyScan
 	pattern    inspect.Pattern // the zero value matches all keys
 	targetTime time.Time       // from --to-time; zero with --to-revision
+	backup     *backups.State  // nil without --from
 	plan       show.RestorePlan
-	// compared counts the keys that exist now or at the target; kept, those that --keep-new keeps.
+	// compared counts the keys that exist now or at the target; kept, the new ones that stay.
 	compared, kept int
-	// liveLeases caches whether a lease exists. leasesListed is set if it has all leases.
-	liveLeases   map[int64]bool
-	leasesListed bool
+	// liveLeases caches isLeaseLive. listedLeases has all leases of the cluster, or is nil.
+	liveLeases, listedLeases map[int64]bool
 }
 
 // newRestorer validates the arguments and flags.
 func (a *app) newRestorer(f restoreFlags, args []string) (r *restorer, err error) {
 	r = &restorer{restoreFlags: f, pattern: inspect.NewPattern(f.match, false)}
+	r.keepNew = f.keepNew || f.from != "" && !f.deleteNew
 	if f.match != "" && len(args) == 0 {
 		if f.rangeFlags.FromKey {
 			return nil, badArgs("--from-key needs a key")
@@ -123,9 +144,9 @@ func (a *app) newRestorer(f restoreFlags, args []string) (r *restorer, err error
 		return nil, badArgs("pass either --to-revision or --to-time")
 	case f.toTime != "":
 		r.targetTime, err = parseTargetTime(f.toTime, time.Now())
-	case f.revision <= 0:
-		return nil, badArgs("--to-revision or --to-time is required; `%s history` lists the "+
-			"revisions", a.name)
+	case f.revision <= 0 && f.from == "":
+		return nil, badArgs("--from, --to-revision or --to-time is required; `%s history` lists "+
+			"the revisions", a.name)
 	}
 	return r, err
 }
@@ -141,8 +162,19 @@ func (a *app) restore(cmd *cobra.Command, r *restorer) error {
 	defer client.Close()
 	r.keys.client = client
 	r.keys.timeout = a.global.commandTimeout
+	if r.from != "" {
+		err := a.loadBackup(r)
+		if r.backup != nil {
+			defer r.backup.Close()
+		}
+		if err != nil {
+			return orFailure(err, exitError)
+		}
+	}
 	kube, err := a.planRestore(r)
-	if errors.Is(err, rpctypes.ErrCompacted) {
+	if errors.Is(err, rpctypes.ErrCompacted) && r.backup != nil {
+		err = errors.New("the cluster was compacted during the comparison: retry the command")
+	} else if errors.Is(err, rpctypes.ErrCompacted) {
 		err = r.tooOldError(fmt.Sprint("revision ", r.revision))
 	}
 	if err != nil {
@@ -151,8 +183,12 @@ func (a *app) restore(cmd *cobra.Command, r *restorer) error {
 	if err := a.print(show.Restore(&r.plan, r.keysOnly, a.view(r.view))); err != nil {
 		return err
 	}
+	if n := len(r.plan.Kept); n > 0 {
+		fmt.Fprintf(a.stderr, "Kept %s that may be newer than the backup. --overwrite reverts "+
+			"such keys.\n", english.Plural(n, "key", ""))
+	}
 	if len(r.plan.Changes) == 0 {
-		if a.terminal {
+		if a.terminal && len(r.plan.Kept) == 0 {
 			fmt.Fprintln(a.stderr, r.emptyPlanHint(a.name))
 		}
 		return nil
@@ -168,8 +204,8 @@ func (a *app) restore(cmd *cobra.Command, r *restorer) error {
 		return err
 	}
 	revertHint := fmt.Sprintf("To take it back, restore revision %d.", r.plan.Now)
-	if a.terminal {
-		revertHint = fmt.Sprintf("To revert, restore with --to-revision=%d.", r.plan.Now)
+	if a.terminal || r.backup != nil {
+		revertHint = fmt.Sprintf("To revert, restore with %s.", r.revertFlags())
 	}
 	written := "all keys were written"
 	if len(skipped) > 0 {
@@ -219,12 +255,23 @@ func (a *app) confirmDeletions(r *restorer) error {
 	case "y", "yes":
 		return nil
 	}
+	if r.deleteNew {
+		return fail(exitError, "canceled, nothing was changed; omit --delete-new to keep them")
+	}
 	return fail(exitError, "canceled, nothing was changed; --keep-new restores without deleting")
+}
+
+// revertFlags returns the target that undoes the restore.
+func (r *restorer) revertFlags() string {
+	if r.backup != nil {
+		return fmt.Sprintf("--to-revision=%d and without --from", r.plan.Now)
+	}
+	return fmt.Sprint("--to-revision=", r.plan.Now)
 }
 
 // planRestore resolves the target revision, computes the changes, and runs the Kubernetes checks.
 func (a *app) planRestore(r *restorer) (kube *kubeCheck, err error) {
-	if !r.targetTime.IsZero() {
+	if !r.targetTime.IsZero() && r.backup == nil {
 		progress := a.startProgress(func() string { return "reading the history" })
 		r.revision, err = r.revisionAt(r.targetTime)
 		progress.stop()
@@ -263,9 +310,8 @@ func (a *app) applyPlan(r *restorer) (revision int64, skipped []error, err error
 		if err != nil {
 			// Name the revision: --to-time=10m would mean a later time on a retry.
 			return 0, nil, fail(exitError,
-				"%w (%d of %d keys are done; resume with --to-revision=%d, or revert with "+
-					"--to-revision=%d)",
-				err, done, total, r.revision, r.plan.Now)
+				"%w (%d of %d keys are done; resume with --to-revision=%d, or revert with %s)",
+				err, done, total, r.revision, r.revertFlags())
 		}
 		done += len(batch)
 	}
@@ -281,9 +327,10 @@ func (r *restorer) compare() error {
 	r.plan.Header = latest.Header
 	r.plan.Now = latest.Header.Revision
 	r.plan.Revision = r.revision
+	r.plan.FromBackup = r.backup != nil
 	nextCurrent, stopCurrent := iter.Pull2(r.keys.keysAt(r.plan.Now))
 	defer stopCurrent()
-	nextOld, stopOld := iter.Pull2(r.keys.keysAt(r.revision))
+	nextOld, stopOld := iter.Pull2(r.oldKeys(r.keys, r.revision))
 	defer stopOld()
 	current, currentErr, _ := nextCurrent()
 	old, oldErr, _ := nextOld()
@@ -329,11 +376,15 @@ func (r *restorer) planChange(c show.Change) error {
 	if same && c.Now.Lease == c.Then.Lease {
 		return nil
 	}
+	if c.Now != nil && r.backup != nil && !r.overwrite {
+		r.plan.Kept = append(r.plan.Kept, c.Now)
+		return nil
+	}
 	live, err := r.isLeaseLive(c.Then.Lease)
 	switch {
 	case err != nil:
 		return err
-	case live:
+	case live, c.Now != nil && c.Now.Lease == c.Then.Lease:
 		r.plan.Changes = append(r.plan.Changes, c)
 	case c.Now == nil && r.endedLeases:
 		c.Then.Lease = 0
@@ -342,33 +393,6 @@ func (r *restorer) planChange(c show.Change) error {
 		r.plan.LeaseEnded = append(r.plan.LeaseEnded, c.Then)
 	}
 	return nil
-}
-
-// isLeaseLive reports whether a lease still exists. It is true for 0, which means no lease.
-func (r *restorer) isLeaseLive(lease int64) (bool, error) {
-	if live, known := r.liveLeases[lease]; known || lease == 0 {
-		return live || lease == 0, nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), r.keys.timeout)
-	defer cancel()
-	if r.liveLeases == nil {
-		r.liveLeases = map[int64]bool{}
-		// If the listing fails, as for a user without permission, each lease is queried below.
-		if all, err := r.keys.client.Leases(ctx); err == nil {
-			r.leasesListed = true
-			for _, l := range all.Leases {
-				r.liveLeases[int64(l.ID)] = true
-			}
-		}
-	}
-	if !r.leasesListed {
-		resp, err := r.keys.client.TimeToLive(ctx, clientv3.LeaseID(lease))
-		if err != nil {
-			return false, err
-		}
-		r.liveLeases[lease] = resp.TTL > 0
-	}
-	return r.liveLeases[lease], nil
 }
 
 // batches yields the changes of each transaction. An oversized change gets its own. So does each

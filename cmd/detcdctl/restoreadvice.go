@@ -20,10 +20,14 @@ func (r *restorer) emptyPlanHint(program string) string {
 	case len(r.plan.LeaseEnded) > 0:
 		return nothing +
 			"The keys marked with ! were rewritten after their lease expired or was revoked."
-	case r.kept > 0:
+	case r.kept > 0 && r.backup == nil:
 		return nothing + "Keys were created after the target, but --keep-new keeps them."
 	case r.keys.end == "" && r.hadKeysWithPrefix():
 		return nothing + "Other keys had this prefix: add --prefix to restore them."
+	case r.backup != nil && (r.compared > 0 || !strings.ContainsAny(r.keys.key+r.match, "*?")):
+		return fmt.Sprintf("%sAt revision %d the backup has no such key that the cluster lacks. "+
+			"Choose a point before the deletion: `%s history --from` lists the revisions.",
+			nothing, r.revision, program)
 	case r.compared > 0:
 		return fmt.Sprintf("%sThe keys are the same as at revision %d. To undo a write, restore a "+
 			"revision before it: `%s history` lists them.", nothing, r.revision, program)
@@ -42,7 +46,7 @@ func (r *restorer) emptyPlanHint(program string) string {
 func (r *restorer) hadKeysWithPrefix() bool {
 	prefixed := r.keys
 	prefixed.key, prefixed.end = r.keys.key+"\x00", request.PrefixEnd(r.keys.key)
-	for _, err := range prefixed.keysAt(r.revision) {
+	for _, err := range r.oldKeys(prefixed, r.revision) {
 		return err == nil
 	}
 	return false
@@ -56,6 +60,7 @@ func (r *restorer) tooOldError(target string) error {
 	if errors.As(r.keys.watchEvents(1, 1, func(*mvccpb.Event) {}), &compacted) {
 		oldest = fmt.Sprintf(" The oldest available revision is %d.", compacted.revision)
 	}
-	return fmt.Errorf("%v: %s is too old.%s For earlier data, restore a backup, or run `detcdutl "+
-		"restore --from DIR` on a member's data directory: see docs/undo.md", rpctypes.ErrCompacted, target, oldest)
+	return fmt.Errorf("%v: %s is too old.%s For earlier data, run `detcdctl restore --from "+
+		"BUCKET|FILE` on a backup, or `detcdutl restore --from DIR` on a member's data directory: "+
+		"see docs/undo.md", rpctypes.ErrCompacted, target, oldest)
 }

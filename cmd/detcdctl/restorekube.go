@@ -66,7 +66,10 @@ type kubeCheck struct {
 	// forced is set if the restore proceeds despite violations.
 	forced bool
 
-	keys   keyScan // for single keys
+	keys keyScan // for single keys
+	// old returns a key at a revision of the restore's source, or nil.
+	old    func(key string, revision int64) (*mvccpb.KeyValue, error)
+	backup bool // that source is a backup
 	leases []controllerLease
 }
 
@@ -80,7 +83,7 @@ type controllerLease struct {
 // checkKubernetes checks the clusters that the plan changes. Unlike guardKubernetes, it does not
 // wait.
 func (r *restorer) checkKubernetes() (*kubeCheck, error) {
-	k := &kubeCheck{keys: r.keys}
+	k := &kubeCheck{keys: r.keys, old: r.oldKey, backup: r.backup != nil}
 	k.keys.end = ""
 	clusters, err := k.groupByCluster(r.plan.Changes, r.revision)
 	if err != nil {
@@ -111,9 +114,9 @@ func (k *kubeCheck) addViolation(format string, args ...any) {
 	k.violations = append(k.violations, fmt.Sprintf(format, args...))
 }
 
-// get returns a key as of a revision (0: now), or nil.
-func (k *kubeCheck) get(key string, revision int64) (*mvccpb.KeyValue, error) {
-	found, err := k.keys.get(key, clientv3.WithRev(revision))
+// get returns a key of the running cluster, or nil.
+func (k *kubeCheck) get(key string) (*mvccpb.KeyValue, error) {
+	found, err := k.keys.get(key)
 	if err != nil || len(found.Kvs) == 0 {
 		return nil, err
 	}
@@ -143,9 +146,9 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 				break
 			}
 			if _, known := byPrefix[prefix]; !known {
-				kubeSystem, err := k.get(prefix+kubeSystemNamespace, 0)
+				kubeSystem, err := k.get(prefix + kubeSystemNamespace)
 				if kubeSystem == nil && err == nil { // it may have been deleted
-					kubeSystem, err = k.get(prefix+kubeSystemNamespace, revision)
+					kubeSystem, err = k.old(prefix+kubeSystemNamespace, revision)
 				}
 				if errors.Is(err, rpctypes.ErrPermissionDenied) {
 					// A denial is normal above a user's own prefix, where values only resemble
@@ -175,10 +178,11 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 // needsStop reports whether controllers must be stopped. Creating, updating or deleting one object
 // is safe, as any API client could do it. Between several changes, controllers create their own
 // objects. If an object replaces another of the same name, controllers see no deletion, and leave
-// the old one's dependents.
+// the old one's dependents. In another cluster's backup, only the UID shows that.
 func (c *kubeCluster) needsStop() bool {
 	current, old := c.changes[0].Now, c.changes[0].Then
-	return len(c.changes) > 1 || current != nil && old != nil && current.CreateRevision != old.CreateRevision
+	return len(c.changes) > 1 || current != nil && old != nil &&
+		(current.CreateRevision != old.CreateRevision || kubeUID(current.Value) != kubeUID(old.Value))
 }
 
 // change returns the planned change of a key.
@@ -213,7 +217,7 @@ func (k *kubeCheck) checkNamespaces(c *kubeCluster, revision int64) error {
 }
 
 func (k *kubeCheck) checkNamespace(c *kubeCluster, key string, revision int64) error {
-	old, err := k.get(key, revision)
+	old, err := k.old(key, revision)
 	if err != nil || old == nil {
 		return err
 	}
@@ -223,10 +227,14 @@ func (k *kubeCheck) checkNamespace(c *kubeCluster, key string, revision int64) e
 	if _, planned := c.change(key); planned {
 		return nil
 	}
-	current, err := k.get(key, 0)
+	current, err := k.get(key)
 	if err == nil && (current == nil || isBeingDeleted(current.Value)) {
-		k.addViolation("The namespace %q is deleted, or is being deleted. Restore its key %q first.",
-			path.Base(key), key)
+		how := ""
+		if current != nil && k.backup {
+			how = ", with --overwrite"
+		}
+		k.addViolation("The namespace %q is deleted, or is being deleted. Restore its key %q first%s.",
+			path.Base(key), key, how)
 	}
 	return err
 }
@@ -240,8 +248,9 @@ func (k *kubeCheck) rejectTerminating(key string, namespace *mvccpb.KeyValue, re
 	for namespace != nil && isBeingDeleted(namespace.Value) {
 		var err error
 		revision = namespace.ModRevision - 1
-		if namespace, err = k.get(key, revision); errors.Is(err, rpctypes.ErrCompacted) {
-			k.addViolation("%s Earlier revisions are compacted. --force restores the remaining objects.", message)
+		if namespace, err = k.old(key, revision); errors.Is(err, rpctypes.ErrCompacted) {
+			k.addViolation("%s Earlier revisions are compacted here: blame --from BUCKET finds them, "+
+				"and an older snapshot file may have them. --force restores the remaining objects.", message)
 			return nil
 		} else if err != nil {
 			return err
@@ -288,7 +297,7 @@ func (k *kubeCheck) checkOrphans(c *kubeCluster, now int64) error {
 // findControllerLease records the Lease of a cluster's kube-controller-manager.
 func (k *kubeCheck) findControllerLease(c *kubeCluster) error {
 	key := c.prefix + kubeControllerLease
-	lease, err := k.get(key, 0)
+	lease, err := k.get(key)
 	if err != nil {
 		return err
 	}
@@ -305,7 +314,7 @@ func (k *kubeCheck) findControllerLease(c *kubeCluster) error {
 // leaseRenewed reports whether a kube-controller-manager has written its Lease since planning.
 func (k *kubeCheck) leaseRenewed() (bool, error) {
 	for _, l := range k.leases {
-		current, err := k.get(l.key, 0)
+		current, err := k.get(l.key)
 		if err != nil {
 			return false, err
 		}

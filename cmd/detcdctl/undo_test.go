@@ -323,7 +323,7 @@ func testRestoreCompacted(u undoing) {
 	}
 	u.ctl("compaction", "--physical", "3")
 	u.refused("has been compacted: revision 2 is too old. The oldest available revision is 3. "+
-		"For earlier data, restore a backup", "restore", "k", "--to-revision=2")
+		"For earlier data, run `detcdctl restore --from", "restore", "k", "--to-revision=2")
 }
 
 func TestRestore_WhatItRefuses(t *testing.T) {
@@ -340,6 +340,19 @@ func TestRestore_WhatItRefuses(t *testing.T) {
 		{"restore a --to-time=-1m", "that long ago"},
 		{"restore a --to-time=2999-01-01T00:00:00Z", "in the future"},
 		{"restore a --to-time=2999-01-01T00:00:00Z", "in the future"},
+		{"restore a --from= --to-revision=5", "needs a bucket or a snapshot file"},
+		{"restore a --from=https://127.0.0.1/b", "takes an s3:// or file:// URL"},
+		{"restore a --to-revision=5 --overwrite", "--overwrite needs --from"},
+		{"restore a --to-revision=5 --series=1", "--series needs --from BUCKET"},
+		{"restore a --from=a.db --identity=key", "--identity needs --from BUCKET"},
+		{"restore a --from=file:///b --skip-hash-check", "--skip-hash-check needs --from FILE"},
+		{"restore a --from=a.db --to-time=1m", "has no times"},
+		{"restore a --from=a.db --to-revision=0", "not a valid target"},
+		{"restore a --from=file:///b --to-time=", "not a valid target"},
+		{"restore a --from=file:///b --to-entry=5 --to-revision=5", "only one of"},
+		{"restore a --from=a.db --keep-new --delete-new", "either"},
+		{"history a --since=1h", "--since needs --from BUCKET"},
+		{"blame a --from=file:///b --since=yesterday", "it takes 10m"},
 		{"history a b c", "expected a key"},
 	} {
 		a, _, said := inProcess("detcdctl", "ETCDCTL_ENDPOINTS=127.0.0.1:1")

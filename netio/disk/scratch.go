@@ -24,7 +24,8 @@ func Scratch(dir string) (port.File, error) {
 		return nil, &Error{Op: "create", Path: path, Err: err}
 	}
 	if err := os.Remove(path); err != nil {
-		_ = f.Close() // the first error is the one that matters
+		_ = f.Close()       // the first error is the one that matters
+		_ = os.Remove(path) // Windows removes no open file
 		return nil, &Error{Op: "remove", Path: path, Err: err}
 	}
 	return scratchFile{f}, nil

@@ -119,7 +119,7 @@ const minVotersToOutvote = 3
 
 // replayFrom replays from bases[0] to bases[1]. Only one state is in memory at a time.
 func (v *verifier) replayFrom(means Resources, bases []archive.Object) error {
-	outside, free, err := means.scratchValues()
+	outside, free, err := means.ScratchValues()
 	if err != nil {
 		return err
 	}

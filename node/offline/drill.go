@@ -163,7 +163,7 @@ func outdatedError(c *archive.Catalog, live *inspectpb.BackupState, needed uint6
 // restore rebuilds the state at an entry, and summarizes it.
 func (d *Drill) restore(c *archive.Catalog, index uint64, means Resources) (*inspectpb.BackupState,
 	archive.Point, error) {
-	outside, free, err := means.scratchValues()
+	outside, free, err := means.ScratchValues()
 	if err != nil {
 		return nil, archive.Point{}, err
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/detcd/detcd/statemachine/store"
 )
 
-// scratchValues returns value files that vanish with the process, and a function that frees them.
+// ScratchValues returns value files that vanish with the process, and a function that frees them.
 // Where no temporary file can be created, as in a read-only container, values stay in memory.
-func (m *Resources) scratchValues() (store.External, func(), error) {
+func (m *Resources) ScratchValues() (store.External, func(), error) {
 	config, err := core.Config{ID: 1, ClusterID: 1, Limits: m.Limits}.WithDefaults() // any IDs
 	if err != nil {
 		return store.External{}, nil, err

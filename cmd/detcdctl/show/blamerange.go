@@ -17,6 +17,17 @@ type keyedVersion struct {
 	diff Change
 }
 
+// Versions converts the history of one key for Blame.
+func Versions(history *pb.WatchResponse, authors Authors) *inspectpb.HistoryResponse {
+	r := &inspectpb.HistoryResponse{
+		Revision: history.GetHeader().GetRevision(), CompactRevision: history.GetCompactRevision(),
+	}
+	for _, v := range slices.Backward(keyedVersions(history.GetEvents(), authors)) {
+		r.Versions = append(r.Versions, v.KeyVersion)
+	}
+	return r
+}
+
 // BlameRange is Blame for the history of many keys. Events before the index first serve only as
 // the base of diffs.
 func BlameRange(history *pb.WatchResponse, first int, authors Authors, view View) Printable {

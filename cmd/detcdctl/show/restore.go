@@ -14,6 +14,10 @@ type RestorePlan struct {
 	Changes       []Change           `json:"changes"`
 	// LeaseEnded are the keys that are skipped because their lease expired or was revoked.
 	LeaseEnded []*mvccpb.KeyValue `json:"lease_ended,omitempty"`
+	// FromBackup is set if Revision is a backup's. Kept are then the current keys that differ from
+	// the backup, and stay.
+	FromBackup bool               `json:"-"`
+	Kept       []*mvccpb.KeyValue `json:"kept,omitempty"`
 }
 
 // Change is one key's change from Now to Then. Either is nil if the key is absent. In a restore,
@@ -68,13 +72,22 @@ func Restore(r *RestorePlan, keysOnly bool, view View) Printable {
 					values.writeChange(view.decodeValue(c.Key(), c.Now), view.decodeValue(c.Key(), c.Then), "+")
 				}
 			}
-			for _, kv := range r.LeaseEnded {
-				w.line("!", w.plain(kv.GetKey()), w.wording("skipped: lease", "stays as it is: lease"),
-					formatLeaseID(kv.GetLease()), w.wording("expired or was revoked", "has ended"))
-			}
-			values.writeFooter()
+			skipped := w.wording("skipped: lease", "stays as it is: lease")
+			ended := w.wording("expired or was revoked", "has ended")
 			summary := w.wording("From revision %d back to %d: %d restored, %d updated, %d deleted.\n",
 				"From revision %d back to %d. Keys that come back: %d, change: %d, go: %d.\n")
+			if r.FromBackup {
+				skipped = "skipped: lease"
+				ended = "is gone, or its ID may have been reused"
+				summary = "From revision %d to the backup's %d: %d restored, %d updated, %d deleted.\n"
+			}
+			for _, kv := range r.LeaseEnded {
+				w.line("!", w.plain(kv.GetKey()), skipped, formatLeaseID(kv.GetLease()), ended)
+			}
+			for _, kv := range r.Kept {
+				w.line("!", w.plain(kv.GetKey()), "kept: it differs from the backup")
+			}
+			values.writeFooter()
 			w.printf(summary, r.Now, r.Revision, counts["+"], counts["~"], counts["-"])
 		},
 		fields: func(w *fieldsWriter) {
@@ -90,6 +103,9 @@ func Restore(r *RestorePlan, keysOnly bool, view View) Printable {
 			}
 			for _, kv := range r.LeaseEnded {
 				w.keyValue("LeaseEnded", withValue(kv, !keysOnly))
+			}
+			for _, kv := range r.Kept {
+				w.keyValue("Kept", withValue(kv, !keysOnly))
 			}
 		},
 		table: func() (header []string, rows rows) {
@@ -119,6 +135,9 @@ func restorationJSON(r *RestorePlan, keysOnly bool) any {
 	}
 	for _, kv := range r.LeaseEnded {
 		out.LeaseEnded = append(out.LeaseEnded, withValue(kv, !keysOnly))
+	}
+	for _, kv := range r.Kept {
+		out.Kept = append(out.Kept, withValue(kv, !keysOnly))
 	}
 	return out
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
 	"github.com/detcd/detcd/statemachine"
+	"github.com/detcd/detcd/statemachine/store"
 )
 
 // RestoreContinuous is RestoreBackup for a point in time of a continuous backup. It also returns
@@ -29,4 +30,11 @@ func VerifyContinuous(s *offline.BucketReader) (offline.Replayed, error) {
 // RunDrill runs a restore drill with the same resources as VerifyContinuous.
 func RunDrill(d *offline.Drill) (series string, restored archive.Point, err error) {
 	return d.Run(toolResources(os.TempDir()))
+}
+
+// ScratchValues returns value files with the same resources as VerifyContinuous, and a function
+// that frees them. They have no names, so even a killed process leaves nothing.
+func ScratchValues() (store.External, func(), error) {
+	resources := toolResources(os.TempDir())
+	return resources.ScratchValues()
 }

@@ -144,11 +144,8 @@ func discardValues(values []store.Unwritten) ([]store.Extent, error) {
 // values must not be read. The file is not changed.
 func ReadBackup(path string) (state *statemachine.View, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
-		machine, err := b.State(func(imported *statemachine.Imported) error {
-			imported.Auth.TokenKey = []byte("none") // this state serves no logins
-			imported.External = store.External{From: discardThreshold, FilesAllowed: true, Write: discardValues}
-			return nil
-		})
+		machine, err := b.State(onlyForReading(
+			store.External{From: discardThreshold, FilesAllowed: true, Write: discardValues}))
 		if err == nil {
 			state = machine.Published()
 		}
@@ -162,14 +159,49 @@ func ReadBackup(path string) (state *statemachine.View, err error) {
 func BackupStatus(path string) (status etcddb.Status, err error) {
 	err = readBackup(path, func(b *offline.Backup) error {
 		return b.Read(func(f *etcddb.File) error {
-			if err := b.Verify(); err != nil && !errors.Is(err, offline.ErrNoHash) {
-				return fmt.Errorf("the integrity check failed, so use another copy: %w", err)
+			if err := verifyBackup(b); err != nil && !errors.Is(err, offline.ErrNoHash) {
+				return err
 			}
 			status, err = f.Status()
 			return err
 		})
 	})
 	return status, err
+}
+
+// LoadBackup loads the state of a backup for reading, with its large values in outside.
+func LoadBackup(
+	path string, skipHashCheck bool, outside store.External,
+) (machine *statemachine.Machine, err error) {
+	err = readBackup(path, func(b *offline.Backup) error {
+		return b.Read(func(f *etcddb.File) (err error) {
+			if !skipHashCheck {
+				if err := verifyBackup(b); err != nil {
+					return err
+				}
+			}
+			machine, err = f.Import(onlyForReading(outside))
+			return err
+		})
+	})
+	return machine, err
+}
+
+// onlyForReading prepares the import of a state that serves no logins.
+func onlyForReading(outside store.External) func(*statemachine.Imported) error {
+	return func(imported *statemachine.Imported) error {
+		imported.Auth.TokenKey = []byte("none")
+		imported.External = outside
+		return nil
+	}
+}
+
+func verifyBackup(b *offline.Backup) error {
+	err := b.Verify()
+	if err != nil && !errors.Is(err, offline.ErrNoHash) {
+		return fmt.Errorf("the integrity check failed, so use another copy: %w", err)
+	}
+	return err
 }
 
 // readBackup opens a backup, and passes it to read.

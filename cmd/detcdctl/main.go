@@ -4,8 +4,9 @@
 // hints to errors, and shows progress.
 //
 // Package request parses the arguments, etcd's Go client sends the requests, and package show
-// prints the responses. Only `role can` reimplements server semantics. Commands keep no state
-// across runs, and the goroutines of watchers and sessions end with the process.
+// prints the responses. Only `role can` reimplements server semantics, and only --from holds a
+// member's state. Commands keep no state across runs, and the goroutines of watchers and sessions
+// end with the process.
 package main
 
 import (

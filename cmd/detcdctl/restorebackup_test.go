@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"github.com/minio/minio-go/v7"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -174,6 +175,18 @@ func TestRestoreFrom_S3WithTwoFullBackups(t *testing.T) {
 	u.prints("2 PUT k\n3 DELETE k\n", "history", "k", from)
 	u.ctl("restore", "k", from, "--to-revision=2")
 	u.expect("k", map[string]string{"k": "old 0"}, "restored")
+
+	c.kill()
+	all := minio.ListObjectsOptions{Recursive: true}
+	for o := range s3.Client.ListObjectsIter(t.Context(), buckettest.Bucket, all) {
+		if strings.Contains(o.Key, "/log/") {
+			u.must(s3.Client.RemoveObject(t.Context(), buckettest.Bucket, o.Key, minio.RemoveObjectOptions{}))
+		}
+	}
+	code, out, said := u.try("history", "noise", from)
+	if code != exitSuccess || !strings.Contains(out, "PUT noise") || !strings.Contains(said, "changes between") {
+		t.Errorf("the history without a log: exit %d, %s%s", code, out, said)
+	}
 }
 
 // The backup's cluster is far ahead in revisions, so they do not show which key is newer.

@@ -208,16 +208,17 @@ func (*smallForms) Permille() int    { return 0 }
 
 // A window of stored forms takes thousands of disk reads, and outlasts the timeouts on a slow disk.
 func TestSource_BoundsTheDiskReadsOfAJob(t *testing.T) {
-	options := SenderOptions{ChunkBytes: 32 << 10, Window: 16}
+	options := SenderOptions{ChunkBytes: 256 << 10, Window: 16}
 	for name, content := range map[string]io.Reader{
 		"dense":        rand.NewChaCha8([32]byte{}),
 		"compressible": bytes.NewReader(make([]byte, 4<<20)),
+		"fast link":    bytes.NewReader(make([]byte, 4<<20)),
 	} {
 		state := &smallForms{ReadCloser: io.NopCloser(content)}
 		s := newSource(Snapshot{State: state, Compress: true, Stored: true}, options)
 		for job := range 2 * passedChunks {
 			before := state.DiskReads()
-			err := s.read(options.Window, false).err
+			err := s.read(options.Window, name == "fast link").err
 			reads := state.DiskReads() - before
 			if err != nil || reads < maxJobReads.Get() || reads > 2*maxJobReads.Get() {
 				t.Fatalf("%s: job %d has %d reads, and error %v", name, job, reads, err)

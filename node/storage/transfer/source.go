@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"io"
+	"slices"
 	"time"
 
 	"github.com/detcd/detcd/internal/mark"
@@ -98,11 +99,25 @@ func (s *source) next() (data []byte, n int, err error) {
 	data = make([]byte, s.chunkBytes)
 	if s.passing > 0 {
 		s.passing--
-		n, err = fill(s.state, data[uncompressedHeaderBytes:])
+		n, err = s.fillWithinReads(data[uncompressedHeaderBytes:])
 		return sealUncompressed(data[:uncompressedHeaderBytes+n]), n, err
 	}
 	n, err = fill(s.state, data)
 	return data[:n], n, err
+}
+
+// fillWithinReads is like fill, but ends early once the job has used up its disk reads. It checks
+// them as often as the compressor does.
+func (s *source) fillWithinReads(b []byte) (n int, err error) {
+	for step := range slices.Chunk(b, len(s.compressor.raw)) {
+		var k int
+		k, err = fill(s.state, step)
+		n += k
+		if err != nil || !s.hasReadsLeft() {
+			break
+		}
+	}
+	return n, err
 }
 
 // maxEmptyReads is the number of consecutive empty reads without an error after which fill fails.

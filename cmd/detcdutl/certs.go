@@ -13,6 +13,10 @@ import (
 	"github.com/detcd/detcd/cmd/internal/certs"
 )
 
+// afterFirstCAs is all that tells a first run from a renewal in the wrong directory.
+const afterFirstCAs = "Created new CAs. If the cluster already has a CA, these files would lock " +
+	"out its clients: check the path, or see docs/security.md#keep-an-existing-ca."
+
 // afterPhase says what the operator does after each phase of a CA rotation.
 var afterPhase = map[certs.Phase]string{
 	certs.Begin: "The old and the new CAs are trusted. Copy the files to all members and clients, " +
@@ -54,12 +58,15 @@ See docs/security.md.`,
 				return err
 			}
 			r.Now = time.Now()
-			issued, err := certs.Update(args[0], r)
+			result, err := certs.Update(args[0], r)
 			if err != nil {
 				return err
 			}
-			for _, i := range issued {
+			for _, i := range result.Issued {
 				printIssued(out, args[0], i)
+			}
+			if result.FirstCAs {
+				fmt.Fprintln(out, afterFirstCAs)
 			}
 			if r.Rotate != "" {
 				fmt.Fprintln(out, afterPhase[r.Rotate])

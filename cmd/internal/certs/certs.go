@@ -42,6 +42,13 @@ type Request struct {
 	Now  time.Time
 }
 
+// Result describes what an update did.
+type Result struct {
+	// FirstCAs is set if the directory had no CAs, so no running cluster trusts its certificates.
+	FirstCAs bool
+	Issued   []Issued
+}
+
 // Issued describes the new certificates of a member or client.
 type Issued struct {
 	Dir string // relative to the directory of the update
@@ -53,13 +60,14 @@ type Issued struct {
 }
 
 // Update carries out r in dir, and brings all settings and trusted CAs there up to date.
-func Update(dir string, r Request) ([]Issued, error) {
+func Update(dir string, r Request) (*Result, error) {
 	named, err := r.validate()
 	if err != nil {
 		return nil, err
 	}
 	if len(r.Members) == 0 && !exists(filepath.Join(dir, string(members))) {
-		return nil, fmt.Errorf("%s has no members: check the path, or pass --member NAME=ADDRESS", dir)
+		return nil, fmt.Errorf("%s has no members: check the path. For a new cluster, pass --member "+
+			"NAME=ADDRESS. If yours already has a CA, see docs/security.md#keep-an-existing-ca", dir)
 	}
 	dir, err = filepath.Abs(dir)
 	if err != nil {
@@ -81,6 +89,7 @@ func Update(dir string, r Request) ([]Issued, error) {
 	if err != nil {
 		return nil, err
 	}
+	firstCAs := r.Rotate == "" && !exists(filepath.Join(dir, signingDir))
 	if err := prepareCAs(dir, all, r); err != nil {
 		return nil, err
 	}
@@ -94,7 +103,7 @@ func Update(dir string, r Request) ([]Issued, error) {
 			return nil, fmt.Errorf("%w. Fix the cause, and repeat the command", err)
 		}
 	}
-	return issued, nil
+	return &Result{FirstCAs: firstCAs, Issued: issued}, nil
 }
 
 // validate checks r, and returns the members and clients that it names.

@@ -57,7 +57,7 @@ func (p *pki) read(name string) string {
 
 func (p *pki) write(name, text string) { p.must(os.WriteFile(p.path(name), []byte(text), 0o600)) }
 
-func (p *pki) try(r Request) ([]Issued, error) {
+func (p *pki) try(r Request) (*Result, error) {
 	r.Now = p.now
 	if r.Days == 0 {
 		r.Days = 365
@@ -67,9 +67,9 @@ func (p *pki) try(r Request) ([]Issued, error) {
 
 func (p *pki) update(r Request) []Issued {
 	p.t.Helper()
-	issued, err := p.try(r)
+	result, err := p.try(r)
 	p.must(err)
-	return issued
+	return result.Issued
 }
 
 func (p *pki) files() map[string]string {
@@ -283,6 +283,18 @@ func TestUpdate_RefusesAMissingOrSharedCA(t *testing.T) {
 	p.write("ca/peer-ca.pem", p.read("members/m1/peer-ca.pem"))
 	p.update(first)
 	p.works()
+}
+
+// These are the steps of docs/security.md#keep-an-existing-ca.
+func TestUpdate_KeepsAnExistingCA(t *testing.T) {
+	p, existing := newPKI(t), newPKI(t)
+	p.write("ca/ca.pem", existing.read("ca/ca.pem"))
+	p.write("ca/ca.key", existing.read("ca/ca.key"))
+	p.update(Request{})
+	p.works()
+	p.must(os.CopyFS(p.path("app"), os.DirFS(existing.path("clients/root"))))
+	p.must(p.verify("app/client", "members/m1/ca.pem", "", asClient))
+	p.must(p.verify("members/m1/member", "app/ca.pem", "10.0.0.1", asServer))
 }
 
 func TestUpdate_ReadsFilesSavedOnWindows(t *testing.T) {

@@ -96,6 +96,8 @@ type outgoing struct {
 	base         uint32
 	lastProgress port.Instant
 	lastSent     port.Instant
+	// ackedBytes is the data of the chunks before base. Many of them may be short.
+	ackedBytes int64
 	// lastNewChunk is when a chunk was last sent for the first time.
 	lastNewChunk port.Instant
 	// retries counts the retransmissions since the last ack.
@@ -208,7 +210,7 @@ func (s *Sender) readAhead(o *outgoing) {
 	}
 	o.reading = true
 	source := o.source
-	fast := isFast(int64(o.base)*int64(s.options.ChunkBytes), s.leader.Now().Sub(o.startedAt))
+	fast := isFast(o.ackedBytes, s.leader.Now().Sub(o.startedAt))
 	var result readResult
 	s.options.Lane.Run(func() { result = source.read(maxChunks, fast) }, func() {
 		o.reading = false
@@ -284,6 +286,9 @@ func (s *Sender) HandleAck(from port.MemberID, payload []byte) error {
 	case a.next >= o.base && a.next-o.base <= uint32(len(o.unacked)):
 		// Even a duplicate ack shows that the receiver is alive.
 		o.lastProgress = s.leader.Now()
+		for _, c := range o.unacked[:a.next-o.base] {
+			o.ackedBytes += int64(len(c.data))
+		}
 		o.unacked = slices.Delete(o.unacked, 0, int(a.next-o.base))
 		o.base = a.next
 		o.retries = 0

@@ -53,6 +53,7 @@ type leader struct {
 	// compress is what the leader says of the follower.
 	compress bool
 	stored   bool // Snapshot.Stored
+	onDisk   bool // the state is read as smallForms
 }
 
 type follower struct {
@@ -268,8 +269,12 @@ func (l *leader) start(m *statemachine.Machine, term uint64) *sent {
 		l.t.Fatal(err)
 	}
 	s := &sent{ReadCloser: m.Published().Snapshot(), t: l.t}
-	l.Start(followerID, 1, Snapshot{
+	snapshot := Snapshot{
 		Index: index, Message: encoded, State: s, Compress: l.compress, Stored: l.stored,
-	})
+	}
+	if l.onDisk {
+		snapshot.State = &smallForms{ReadCloser: s}
+	}
+	l.Start(followerID, 1, snapshot)
 	return s
 }

@@ -308,6 +308,13 @@ func TestUpdate_ReadsFilesSavedOnWindows(t *testing.T) {
 	p.works()
 }
 
+func TestUpdate_SettingsFollowALineWithoutANewline(t *testing.T) {
+	appended := "ETCD_NAME=m1" + newPKI(t).read("members/m1/member.env")
+	if !strings.HasPrefix(appended, "ETCD_NAME=m1\n") {
+		t.Errorf("two settings are joined:\n%s", appended)
+	}
+}
+
 func TestRotation_KeepsItsOrder(t *testing.T) {
 	p := newPKI(t)
 	original := p.files()

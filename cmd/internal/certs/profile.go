@@ -48,7 +48,9 @@ func (h *holder) leaves() []leaf {
 	return []leaf{{"member", clientCA, c}, {"peer", peerCA, peer}}
 }
 
-const memberSettings = `ETCD_CERT_FILE=/etc/detcd/member.pem
+// memberSettings starts with a newline, as it is appended to a file that may lack a final one.
+const memberSettings = `
+ETCD_CERT_FILE=/etc/detcd/member.pem
 ETCD_KEY_FILE=/etc/detcd/member.key
 ETCD_TRUSTED_CA_FILE=/etc/detcd/ca.pem
 ETCD_CLIENT_CERT_AUTH=true

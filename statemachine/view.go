@@ -2,7 +2,6 @@ package statemachine
 
 import (
 	"slices"
-	"unsafe"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -192,9 +191,7 @@ func (v *View) LeaseKeys(id int64) (keys [][]byte) {
 	n := 0
 	v.eachLeaseKey(id, func(string) { n++ })
 	keys = slices.Grow(keys, n)
-	v.eachLeaseKey(id, func(key string) {
-		keys = append(keys, unsafe.Slice(unsafe.StringData(key), len(key)))
-	})
+	v.eachLeaseKey(id, func(key string) { keys = append(keys, store.KeyBytes(key)) })
 	return keys
 }
 

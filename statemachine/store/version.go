@@ -42,6 +42,9 @@ func (v *Version) KeyString() string {
 	return unsafe.String(unsafe.SliceData(key), len(key))
 }
 
+// KeyBytes returns a key's bytes without copying. They must not be modified.
+func KeyBytes(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }
+
 // keyBounds returns the key's offsets in an encoded key-value.
 func keyBounds(kv []byte) (from, to int) {
 	if n := int(kv[1]); n < 0x80 { // the common case

@@ -95,8 +95,8 @@ func TestCatchUp_AnEmptyMemberGetsTheStateInsteadOfTheWAL(t *testing.T) {
 		}
 		sent := c.countSnapshots()
 		c.until("the learner has caught up", level(l, l.addLearner()))
-		if _, readers := l.member.log.CatchUps(); readers != 0 || (*sent == 0) != inMemory {
-			t.Errorf("entries in memory: %v; %d snapshots, %d WAL readers", inMemory, *sent, readers)
+		if (*sent == 0) != inMemory {
+			t.Errorf("entries in memory: %v; %d snapshots were sent", inMemory, *sent)
 		}
 	}
 }

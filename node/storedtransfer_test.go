@@ -157,6 +157,7 @@ func TestTransfers_ADamagedChunkIsRetried(t *testing.T) {
 	for _, sequence := range []byte{16, 20} { // compressed, and not
 		t.Run(fmt.Sprint(sequence), func(t *testing.T) {
 			c, l, f := needingSnapshot(t)
+			c.delay(f.id, 200*time.Millisecond) // a fast link gets no compressed chunk
 			flipped := false
 			c.lose = func(_, _ port.MemberID, p []byte) bool {
 				if !flipped && wire.Kind(p) == wire.KindChunk && len(p) > 300 && p[9] >= sequence &&

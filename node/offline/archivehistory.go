@@ -21,11 +21,18 @@ type ReplayObserver interface {
 
 // Replay applies the whole log from the last full backup before a time, or else from the oldest.
 // After a gap or a bad object it continues with another full backup, so it may repeat revisions.
-func (s *BucketReader) Replay(since time.Time, outside store.External, o ReplayObserver) error {
-	catalog, err := s.selectBranch(RecoveryTarget{})
+// It returns the objects of the selected branch, whose end it may not have reached.
+func (s *BucketReader) Replay(since time.Time, outside store.External,
+	o ReplayObserver) (*archive.Catalog, error) {
+	branch, err := s.selectBranch(RecoveryTarget{})
 	if err != nil {
-		return err
+		return nil, err
 	}
+	return branch, s.replayAll(branch, since, outside, o)
+}
+
+func (s *BucketReader) replayAll(catalog *archive.Catalog, since time.Time, outside store.External,
+	o ReplayObserver) error {
 	var reached archive.Point
 	var bad []*ObjectError
 	for {

@@ -34,7 +34,7 @@ type History struct {
 	Events []*mvccpb.Event
 	// Authors maps revisions to their authors, where these are recorded.
 	Authors map[int64]*inspectpb.Author
-	// First is the compact revision of the oldest state, and Last the newest revision.
+	// First is the oldest readable revision, or 0 without a compaction. Last is the newest.
 	First, Last int64
 }
 
@@ -51,10 +51,11 @@ func (s *Source) History(url string, q HistoryQuery, stderr io.Writer) (*History
 		c.stderr = b.Stderr
 		uploaded, stop := WithProgress(b, series)
 		defer stop()
-		if err := uploaded.Replay(q.Since, outside, c); err != nil {
+		branch, err := uploaded.Replay(q.Since, outside, c)
+		if err != nil {
 			return err
 		}
-		if end := NewestPoint(series); end.Revision > c.Last && b.branch == "" {
+		if end := NewestPoint(branch); end.Revision > c.Last {
 			fmt.Fprintf(b.Stderr, "Warning: the changes after revision %d are missing, up to %v.\n",
 				c.Last, end)
 		}
@@ -105,9 +106,9 @@ func (c *collector) Applied(m *statemachine.Machine) {
 	c.Last = max(c.Last, m.Revision())
 }
 
-// addBase adds the versions after Last that exist at a view's compact revision.
+// addBase adds the versions after Last that exist at a view's oldest readable revision.
 func (c *collector) addBase(v *statemachine.View) {
-	compacted := v.CompactRevision()
+	compacted := v.ReadableFrom()
 	if compacted <= c.Last {
 		return
 	}

@@ -87,7 +87,7 @@ func (s *State) Close() { s.free() }
 
 // Revisions returns the bounds of the revision history.
 func (s *State) Revisions() (oldest, newest int64) {
-	return max(s.view.CompactRevision(), 1), s.view.Revision()
+	return max(s.view.ReadableFrom(), 1), s.view.Revision()
 }
 
 // LeaseTTL returns the granted TTL of a lease, or 0 if there is no such lease.

@@ -22,10 +22,11 @@ func isBeingDeleted(object []byte) bool {
 	return kubeField(object, "metadata", "deletionTimestamp") != nil
 }
 
-// kubeUID returns an object's UID. It is empty for encrypted objects.
-func kubeUID(object []byte) string {
-	uid, _ := kubeField(object, "metadata", "uid").(string)
-	return uid
+// haveDifferentUIDs is false if either UID is unreadable, as in an encrypted or damaged object.
+func haveDifferentUIDs(a, b []byte) bool {
+	uidA, _ := kubeField(a, "metadata", "uid").(string)
+	uidB, _ := kubeField(b, "metadata", "uid").(string)
+	return uidA != "" && uidB != "" && uidA != uidB
 }
 
 // defaultLeaseDuration is the default of --leader-elect-lease-duration.

@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/rand"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os"
 	"path/filepath"
@@ -148,7 +149,12 @@ func TestRestoreFrom_Bucket(t *testing.T) {
 	code, out, said := u.try(from("history app/ --prefix")...)
 	if code != exitSuccess || out != "2 PUT app/a\n" || !strings.Contains(said, "BAD: ") ||
 		!strings.Contains(said, "the changes after revision 2 are missing") {
-		t.Errorf("the history of a damaged bucket: exit %d, %s%s", code, out, said)
+		t.Fatalf("the history of a damaged bucket: exit %d, %s%s", code, out, said)
+	}
+	segment := regexp.MustCompile(`BAD: (\S+):`).FindStringSubmatch(said)[1]
+	branch := fmt.Sprintf("--branch=%08x", crc32.ChecksumIEEE([]byte(segment)))
+	if _, _, said := u.try(from("history app/a " + branch)...); !strings.Contains(said, "2 are missing") {
+		t.Errorf("the history of a damaged branch: %s", said)
 	}
 }
 
@@ -357,4 +363,9 @@ func testRestoreFromKubeChecks(u undoing) {
 	other.refused("There is no Lease", "restore", pod, from, "--to-revision=2", "--overwrite")
 	other.do(clientv3.OpPut(pod, anObject+" "))
 	other.prints("1 updated", "restore", pod, from, "--to-revision=2", "--overwrite")
+
+	// A value without a readable UID is not another object.
+	intact := fmt.Sprint("--to-revision=", other.do())
+	other.do(clientv3.OpPut(pod, "garbage"))
+	other.prints("Done at", "restore", pod, intact)
 }

@@ -182,7 +182,7 @@ func (k *kubeCheck) groupByCluster(changes []show.Change, revision int64) ([]*ku
 func (c *kubeCluster) needsStop() bool {
 	current, old := c.changes[0].Now, c.changes[0].Then
 	return len(c.changes) > 1 || current != nil && old != nil &&
-		(current.CreateRevision != old.CreateRevision || kubeUID(current.Value) != kubeUID(old.Value))
+		(current.CreateRevision != old.CreateRevision || haveDifferentUIDs(current.Value, old.Value))
 }
 
 // change returns the planned change of a key.

@@ -44,7 +44,8 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 		return nil, err
 	}
 	sleep(ctx, l.settle)
-	if _, err := settledMemory(ctx, c); err != nil {
+	rss, err := settledMemory(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	anonymous, err := anonymousMemory(c.pids()[0])
@@ -60,6 +61,7 @@ func (l kubeLoad) run(ctx context.Context, c *cluster, started func()) ([]figure
 		return nil, fmt.Errorf("list: %w", err)
 	}
 	return []figure{
+		bytesFigure("RSS", rss, ""),
 		bytesFigure("anonymous memory", anonymous, "memory"),
 		timeFigure("restart time", restartTime, "start"),
 		timeFigure("list time", listTime, "list"),

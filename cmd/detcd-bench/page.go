@@ -235,7 +235,8 @@ func kindRows(w workload) (section string, _ []pageRow) {
 		}
 	case kubeLoad:
 		return "kube", []pageRow{
-			{"anonymous memory, " + formatInt(w.nodes) + " nodes", "anonymous memory", false},
+			{"member memory, " + formatInt(w.nodes) + " nodes", "RSS", false},
+			{"of that, anonymous", "anonymous memory", false},
 			{"restart time", "restart time", false},
 			{"listing all objects", "list time", false},
 			{"p99 heartbeat latency while listing", "heartbeat p99 while listing", false},

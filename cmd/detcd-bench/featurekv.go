@@ -147,7 +147,11 @@ func valueScenarios() (all []scenario) {
 			three.size /= 2 // each write costs three times as much
 			all = append(all, three)
 		}
-		sc.steps = slices.Concat(steps, []step{writing("member add", perKey, addMember)})
+		// The others write over 5,000 entries. A new member of etcd 3.7.5 then never catches up: it
+		// logs "too many requests" in a loop. The maintenance scenario has small values instead.
+		if sc.valueBytes > 64<<10 {
+			sc.steps = slices.Concat(steps, []step{writing("member add", perKey, addMember)})
+		}
 		all = append(all, sc)
 	}
 	return all

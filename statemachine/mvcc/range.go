@@ -96,8 +96,12 @@ func (rd *Reader) ScanCost(req *pb.RangeRequest) int64 {
 		return 0
 	}
 	keys := int64(count(rd.live, s))
-	if limit := scanLimit(req); limit > 0 && !hasRevisionFilter(req) {
+	switch limit := scanLimit(req); {
+	case hasRevisionFilter(req):
+	case limit > 0:
 		keys = min(keys, limit)
+	case wantsLastKeys(req) && req.GetRevision() <= 0 && req.GetLimit() < keys/tailGrowth:
+		keys = req.GetLimit() + 1
 	}
 	return keys
 }
@@ -131,6 +135,8 @@ func (rd *Reader) selectVersions(req *pb.RangeRequest) (*RangeResult, error) {
 	case req.GetCountOnly():
 		res.Count = rd.countAt(s, rev)
 		return res, rd.Err()
+	case wantsLastKeys(req):
+		rd.collectLast(res, s, rev, req)
 	default:
 		rd.collect(res, s, rev, req)
 	}
@@ -193,6 +199,38 @@ func (rd *Reader) collect(res *RangeResult, s Span, rev int64, req *pb.RangeRequ
 	if truncated {
 		res.Count = rd.countAt(s, rev)
 	}
+}
+
+// wantsLastKeys reports whether the response needs only the end of the range.
+func wantsLastKeys(req *pb.RangeRequest) bool {
+	return req.GetSortTarget() == pb.RangeRequest_KEY &&
+		req.GetSortOrder() == pb.RangeRequest_DESCEND && req.GetLimit() > 0
+}
+
+// tailGrowth is the factor between the tails that collectLast tries. All that fail have a third
+// more keys than the longest of them.
+const tailGrowth = 4
+
+var markTailTooShort = mark.Rare("the last live keys of a range are too few for a descending read")
+
+// collectLast is collect for a request that wantsLastKeys. It tries ever longer tails of the live
+// keys, as some did not exist at rev or fail the filters. One version more than the limit
+// determines More.
+func (rd *Reader) collectLast(res *RangeResult, s Span, rev int64, req *pb.RangeRequest) {
+	keys := int64(count(rd.live, s))
+	for n := min(req.GetLimit(), keys) + 1; n <= keys/tailGrowth && rd.Err() == nil; n *= tailGrowth {
+		tail := s
+		tail.start, _ = rd.NthKey(Live, s.start, int(keys-n))
+		rd.collect(res, tail, rev, req)
+		if int64(len(res.versions)) > req.GetLimit() {
+			res.Count = rd.countAt(s, rev)
+			return
+		}
+		markTailTooShort.Hit()
+		res.versions = res.versions[:0]
+		res.Count = 0
+	}
+	rd.collect(res, s, rev, req)
 }
 
 // scanLimit returns how many versions in key order suffice for the response, or 0 if all are

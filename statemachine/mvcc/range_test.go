@@ -110,6 +110,8 @@ func TestRange_ALimitNeedsNoFullSort(t *testing.T) {
 		// Each key is scanned, decoded and compared.
 		{&pb.RangeRequest{SortTarget: pb.RangeRequest_CREATE}, keys * 7 / 2},
 		{&pb.RangeRequest{MaxCreateRevision: keys / 2}, 100},
+		{&pb.RangeRequest{SortOrder: pb.RangeRequest_DESCEND}, 100},
+		{&pb.RangeRequest{SortOrder: pb.RangeRequest_DESCEND, MaxCreateRevision: keys - 50}, 1000},
 	} {
 		r.Key, r.RangeEnd, r.Limit = []byte("/k/"), []byte("/k0"), 10
 		pacer := &Pacer{Poller: neverPolled{}, Interval: math.MaxInt64}

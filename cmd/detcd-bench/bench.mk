@@ -6,7 +6,7 @@ BENCHFLAGS ?=
 bench: ## benchmark detcd against etcd (BENCHFLAGS=-ops=put for one workload, -h for all flags)
 	cd cmd/detcd-bench && go run . $(BENCHFLAGS)
 
-bench-features: ## compare the CPU time of every feature with etcd's, worst first (15 minutes; needs Linux)
+bench-features: ## compare the CPU time of every feature with etcd's, worst first (20 minutes; needs Linux)
 	cd cmd/detcd-bench && go run . -ops=features $(BENCHFLAGS)
 
 bench-report: ## remeasure the figures in README.md and docs/ (35 minutes on an idle machine)

@@ -218,7 +218,11 @@ var markTailTooShort = mark.Rare("the last live keys of a range are too few for 
 // determines More.
 func (rd *Reader) collectLast(res *RangeResult, s Span, rev int64, req *pb.RangeRequest) {
 	keys := int64(count(rd.live, s))
-	for n := min(req.GetLimit(), keys) + 1; n <= keys/tailGrowth && rd.Err() == nil; n *= tailGrowth {
+	n := min(req.GetLimit(), keys) + 1
+	if rev != rd.rev {
+		n = max(n, int64(count(rd.dead, s))) // each tail may visit all of these too
+	}
+	for ; n <= keys/tailGrowth && rd.Err() == nil; n *= tailGrowth {
 		tail := s
 		tail.start, _ = rd.NthKey(Live, s.start, int(keys-n))
 		rd.collect(res, tail, rev, req)

@@ -76,7 +76,7 @@ func TestRange_AgreesWithGetsAndAFullSort(t *testing.T) {
 		ks.Commit()
 	}
 	v := ks.Publish()
-	for range 3000 {
+	for i := range 4000 {
 		r := &pb.RangeRequest{
 			Key:            []byte(keys[rng.IntN(len(keys)/2)]),
 			RangeEnd:       []byte([]string{"\x00", keys[rng.IntN(len(keys))]}[rng.IntN(2)]),
@@ -86,6 +86,11 @@ func TestRange_AgreesWithGetsAndAFullSort(t *testing.T) {
 			SortTarget:     pb.RangeRequest_SortTarget(rng.IntN(5)),
 			SortOrder:      pb.RangeRequest_SortOrder(rng.IntN(3)),
 			KeysOnly:       rng.IntN(2) == 0,
+		}
+		if i >= 3000 { // the last keys, of which the filter leaves some
+			r.SortTarget = pb.RangeRequest_KEY
+			r.SortOrder = pb.RangeRequest_DESCEND
+			r.Revision = v.rev - rng.Int64N(2)*rng.Int64N(100)
 		}
 		res, err := v.Range(r)
 		if err != nil {
@@ -123,6 +128,34 @@ func TestRange_ALimitNeedsNoFullSort(t *testing.T) {
 		if visits := pacer.work / visitBytes; visits > r.maxVisits || res.Count != keys {
 			t.Errorf("%v: counts %d keys in %d visits", r, res.Count, visits)
 		}
+	}
+}
+
+// At an old revision, each tail that a descending read tries also visits the deleted keys.
+func TestRange_LastKeysDoNotRescanDeletedOnes(t *testing.T) {
+	const live, deleted = 2000, 10_000
+	ks := New(store.New())
+	for i := range deleted {
+		put(ks, fmt.Sprint("/k/z", i), "")
+	}
+	ks.Commit()
+	ks.DeleteRange(NewSpan([]byte("/k/"), []byte("/k0")), func(*store.Version) {})
+	ks.Commit()
+	empty := ks.Publish().rev
+	for i := range live {
+		put(ks, fmt.Sprint("/k/a", i), "")
+	}
+	ks.Commit()
+	v := ks.Publish()
+	pacer := &Pacer{Poller: neverPolled{}, Interval: math.MaxInt64}
+	rd := v.Paced(pacer)
+	res, err := rd.Range(&pb.RangeRequest{Key: []byte("/k/"), RangeEnd: []byte("/k0"),
+		Revision: empty, Limit: 1, SortOrder: pb.RangeRequest_DESCEND})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if visits := pacer.work / visitBytes; visits > 2*(live+deleted) || res.Count != 0 {
+		t.Errorf("it counts %d keys in %d visits", res.Count, visits)
 	}
 }
 

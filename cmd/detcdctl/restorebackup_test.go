@@ -72,7 +72,7 @@ func (u undoing) must(err error) {
 func TestRestoreFrom_Bucket(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,9 +75,12 @@ func (c *Checks) checkBacklog(p *cluster.Process) (again bool) {
 // recordingWALReads wraps the content of a log segment, to tell whether the disk delivers it.
 func recordingWALReads(p *cluster.Process, write func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
-		b, before := cluster.Local[backlog](p), p.Replica.Host.FailedReads()
+		host := p.Replica.Host
+		// A failed listing of the segments is no failed read, but has the same effect.
+		failures := func() uint64 { return host.FailedReads() + host.Disk("wal").InjectedErrors() }
+		before := failures()
 		err := write(w)
-		b.unreadable = err != nil && p.Replica.Host.FailedReads() > before
+		cluster.Local[backlog](p).unreadable = err != nil && failures() > before
 		return err
 	}
 }

@@ -66,6 +66,9 @@ func (c *Checks) checkFollowerNeeds(p *cluster.Process) {
 	}
 	if floor != n.floor {
 		for _, t := range p.Member.Status().Transfers {
+			if _, isMember := matches[t.To]; !isMember {
+				continue // it was removed during the transfer, and needs no entries
+			}
 			// If its last acknowledgement is lost, a transfer outlasts the snapshot's installation.
 			c.checkKept(p, n, t.To, max(c.steps.offeredAt[t.To], matches[t.To]))
 		}

@@ -2,7 +2,7 @@
 import { type ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { signal } from '@preact/signals';
-import { type Bytes, readable } from './bytes';
+import { type Bytes, count, readable } from './bytes';
 import { Failure } from './api';
 import { outage } from './health';
 import { link } from './state';
@@ -60,6 +60,27 @@ export function Trouble({ error }: { error: Error | null }) {
     ((error.unreached && outage.value) || /user name is empty/.test(error.message));
   if (!error || headTells) return null;
   return <p class="note bad" role="alert">{explain(error)}</p>;
+}
+
+/**
+ * The one way to say that something is incomplete: "Showing 15 of 200 prefixes.", then children,
+ * then a button if there is a way to continue. It renders nothing once shown has reached of.
+ * Without these numbers, children say what is missing.
+ */
+export function Omitted({ shown = 0, of, what, more, label = 'Show more', busy, children }: {
+  shown?: number; of?: number;
+  /** The plural noun for the counted things. */
+  what?: string;
+  more?: () => void; label?: string; busy?: boolean; children?: ComponentChildren;
+}) {
+  if (of !== undefined && shown >= of) return null;
+  return (
+    <p class="dim omitted">
+      {of !== undefined && `Showing ${count(shown)} of ${count(of)} ${what}. `}{children}
+      {more && <> <button type="button" class="quiet" aria-disabled={busy}
+        onClick={() => { if (!busy) more(); }}>{label}</button></>}
+    </p>
+  );
 }
 
 /** The equivalent command line. */

@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -95,8 +96,19 @@ func (c *client) findCommand(args []string) (name string, rest []string, err err
 
 var errFormat = fmt.Errorf("unsupported output format: use one of %v", show.Formats)
 
+// TableScreen is an output that lays out tables itself. It cannot recognize them by their text, as
+// a stored value may look the same.
+type TableScreen interface {
+	// Table returns the writer for one table.
+	Table() io.Writer
+}
+
 func printAs(p *shell.Process, options show.Options, a show.Printable) error {
-	printer, known := show.New(p.Stdout, options)
+	out := p.Stdout
+	if screen, ok := out.(TableScreen); ok && options.Format == "table" {
+		out = screen.Table()
+	}
+	printer, known := show.New(out, options)
 	if !known {
 		return errFormat
 	}

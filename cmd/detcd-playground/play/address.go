@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +16,7 @@ import (
 
 // Address is the fragment of a playground URL, encoded as a query:
 //
-//	scene=election&plan=set+Seed+7%0A5s+type+hand+fault+crash+m1&t=6.5
+//	#scene=election&plan=set+Seed+7%0A5s+type+hand+fault+crash+m1&t=6.5&end
 //
 // The plan sets the seed and the number of members, and has the user's actions. Moment is the time
 // t, up to which the run is played.
@@ -23,6 +25,12 @@ type Address struct {
 	Plan   *plan.Plan
 	Moment time.Duration
 }
+
+// linkEnd ends every link. Without it, most prefixes of a link would be valid, and another run.
+const linkEnd = "&end"
+
+var errIncompleteLink = errors.New(
+	"this link is incomplete: copy it again, up to and including " + linkEnd)
 
 var errUnsupportedPlan = errors.New(
 	"a playground plan can set only Seed and Members: run others with detcd-sim -plan")
@@ -51,11 +59,24 @@ func ReadPlan(text string) (*plan.Plan, error) {
 	return p, nil
 }
 
-// ReadAddress parses a whole URL, or only its fragment.
+// ReadAddress parses a link, whole or from its "#" on. It also takes a query that is written by
+// hand, without the "#" and linkEnd.
 func ReadAddress(text string) (a Address, err error) {
-	query, err := url.ParseQuery(text[strings.IndexByte(text, '#')+1:])
+	if _, fragment, isLink := strings.Cut(text, "#"); isLink {
+		if !strings.HasSuffix(fragment, linkEnd) {
+			return a, errIncompleteLink
+		}
+		text = fragment
+	}
+	query, err := url.ParseQuery(strings.TrimSuffix(text, linkEnd))
 	if err != nil {
 		return a, fmt.Errorf("invalid URL; copy it again: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains([]string{"scene", "without", "plan", "t"}, name) {
+			return a, fmt.Errorf("unknown parameter %q: copy the whole link, or use scene, plan and t",
+				name)
+		}
 	}
 	a.Scene, err = SceneNamed(cmp.Or(query.Get("scene"), Opening))
 	if err != nil {

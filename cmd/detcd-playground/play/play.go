@@ -107,9 +107,14 @@ func End(a Address) (time.Duration, error) {
 
 func (r *Run) screen(terminal string) shell.Screen {
 	to := func(class string) io.Writer { return output{r.session, terminal, class} }
-	return shell.Screen{Echo: to("input"), Out: to("out"), Err: to("error"), Prompt: func(prompt string) {
-		r.session.Record(recording.Event{Kind: recording.Prompt, Who: terminal, Text: prompt})
-	}}
+	onPrompt := func(prompt string) {
+		e := recording.Event{Kind: recording.Prompt, Who: terminal, Text: prompt}
+		if t := r.terminals[terminal]; t != nil {
+			e.To = t.Variable(console.EndpointsVariable)
+		}
+		r.session.Record(e)
+	}
+	return shell.Screen{Echo: to("input"), Out: to("out"), Err: to("error"), Prompt: onPrompt}
 }
 
 // output records a terminal's output.
@@ -117,6 +122,11 @@ type output struct {
 	session         *playground.Session
 	terminal, class string
 }
+
+var _ console.TableScreen = output{}
+
+// Table implements console.TableScreen.
+func (o output) Table() io.Writer { return output{o.session, o.terminal, "table"} }
 
 func (o output) Write(b []byte) (int, error) {
 	if len(b) > 0 {

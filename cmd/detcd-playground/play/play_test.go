@@ -221,16 +221,16 @@ var monkeys = flag.Uint64("monkeys", 12, "how many runs have something drawn tha
 
 func TestAddress_SaysWhatIsWrong(t *testing.T) {
 	for address, want := range map[string]string{
-		"https://example.com/#scene=none": `unknown scene "none"`,
-		"t=soon":                          "invalid time",
-		"plan=%zz":                        "copy it again",
-		"plan=set+Members+9":              "use 1 to 7",
-		"plan=set+Members+99999999999":    "1 to 64 members",
-		"plan=set+Node.TickInterval+0s":   "only Seed and Members",
-		"plan=1s+crash":                   "only input to the terminals",
-		"plan=1s+type+story+echo":         "only input to the terminals",
-		"plan=-1s+type+you+echo":          "a line begins with set, with or a time",
-		"scene=switch&without=protection": "apply [651]",
+		"https://example.com/#scene=none&end": `unknown scene "none"`,
+		"t=soon":                              "invalid time",
+		"plan=%zz":                            "copy it again",
+		"plan=set+Members+9":                  "use 1 to 7",
+		"plan=set+Members+99999999999":        "1 to 64 members",
+		"plan=set+Node.TickInterval+0s":       "only Seed and Members",
+		"plan=1s+crash":                       "only input to the terminals",
+		"plan=1s+type+story+echo":             "only input to the terminals",
+		"plan=-1s+type+you+echo":              "a line begins with set, with or a time",
+		"scene=switch&without=protection":     "apply [651]",
 	} {
 		a, err := ReadAddress(address)
 		if err == nil {
@@ -238,6 +238,20 @@ func TestAddress_SaysWhatIsWrong(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", address, err, want)
+		}
+	}
+}
+
+func TestAddress_RefusesEveryCutOfALink(t *testing.T) {
+	const link = "https://example.com/#scene=free&plan=4s+type+hand+fault+crash+m0%0A" +
+		"6s+type+you+put+balance+1000000+%26end&t=8.250000&end"
+	if a := must(ReadAddress(link)); len(a.Plan.Events) != 2 || a.Moment != 8250*time.Millisecond {
+		t.Fatalf("the whole link gives %v at %v", a.Plan, a.Moment)
+	}
+	for end := 1; end < len(link); end++ {
+		_, err := ReadAddress(link[:end])
+		if err == nil || strings.Contains(link[:end], "#") && err != errIncompleteLink {
+			t.Errorf("%s: got %v", link[:end], err)
 		}
 	}
 }

@@ -18,6 +18,8 @@ type pipe struct {
 	readers []*thread
 	// onRead, if not nil, is called with the bytes read.
 	onRead func([]byte)
+	// onWait, if not nil, is called before a read that blocks, and its result after that read.
+	onWait func() (done func())
 }
 
 func (p *pipe) Write(b []byte) (int, error) {
@@ -43,6 +45,9 @@ func (p *pipe) wake() {
 
 // read returns at most one line, like a terminal, as the next line may be another command.
 func (p *pipe) read(t *thread, b []byte) (int, error) {
+	if p.onWait != nil && len(p.buf) == 0 && !p.closed {
+		defer p.onWait()()
+	}
 	t.waitUntil(func() bool {
 		ready := len(p.buf) > 0 || p.closed
 		if !ready {

@@ -32,7 +32,30 @@ func (p *Process) Script(text string) error {
 	if err != nil {
 		return err
 	}
+	if hasDollarQuote(f) {
+		return errDollarQuote
+	}
 	return p.runList(f.Stmts...)
+}
+
+var errDollarQuote = errors.New(
+	`$'…' and $"…" are not supported: use "$(printf 'a\nb')", or \$ for a dollar sign`)
+
+// hasDollarQuote finds $'…' and $"…". The POSIX parser keeps the dollar sign and the escapes as
+// text, so the command would get other bytes than in bash.
+func hasDollarQuote(f *syntax.File) bool {
+	for node := range syntax.Preorder(f) {
+		word, ok := node.(*syntax.Word)
+		for i := 1; ok && i < len(word.Parts); i++ {
+			switch word.Parts[i].(type) {
+			case *syntax.SglQuoted, *syntax.DblQuoted:
+				if before, ok := word.Parts[i-1].(*syntax.Lit); ok && before.Value == "$" {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // Run runs one command or function.

@@ -51,6 +51,7 @@ func TestShell_PrintsWhatARealOnePrints(t *testing.T) {
 		`echo a > f; echo b >> f; grep -v a < f; echo c > f; cat f; echo d >&2 2> /dev/null`,
 		`x=1; (x=2); x=3 sh -c 'echo $x'; echo $x; unset x; test -z "$x" && echo empty`,
 		`{ sleep 0.01; echo late; } & wait; echo after`,
+		`echo "$(printf 'a\nb')" \$'a' "$"'a' a$ '$'"a"`,
 		"x=1; cat <<END\n$x\n\nEND",
 	} {
 		real := exec.Command("sh", "-c", script)
@@ -89,6 +90,9 @@ func TestShell_SaysWhatIsWrong(t *testing.T) {
 		"x=a; for i in $(seq 30); do x=$x$x; done": "more than 1 MiB",
 		"case a in a) ;; esac":                     "unsupported syntax",
 		"cat none":                                 "none: no such file",
+		`echo $'a\nb'`:                             "are not supported",
+		`x=a$'\t'`:                                 "are not supported",
+		`echo "$(echo $"a")"`:                      "are not supported",
 		"kill 99":                                  "no such job 99",
 	} {
 		if got := typed(script); !strings.Contains(got, want) {

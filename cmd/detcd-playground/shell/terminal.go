@@ -12,7 +12,8 @@ import (
 type Screen struct {
 	// Echo gets each input line, with its prompt, when it is read.
 	Echo, Out, Err io.Writer
-	// Prompt is called with "$ ", "> ", or "" while a command runs.
+	// Prompt is called with "$ " for a command, "> " for its next line, "" while it runs, and "< "
+	// while it waits for input.
 	Prompt func(string)
 }
 
@@ -22,11 +23,13 @@ type Terminal struct {
 	input      pipe
 	prompt     string
 	foreground *job
+	variables  map[string]string
 }
 
 // Open starts a shell, which takes ownership of variables.
 func (s *System) Open(screen Screen, variables map[string]string) *Terminal {
-	t := &Terminal{screen: screen}
+	t := &Terminal{screen: screen, variables: variables}
+	t.input.onWait = t.promptForInput
 	t.input.onRead = func(b []byte) { _, _ = io.WriteString(screen.Echo, t.prompt+string(b)) }
 	p := &Process{System: s, Stdout: screen.Out, Stderr: screen.Err, stdin: &t.input,
 		scope: &scope{variables: variables, functions: map[string]*syntax.Stmt{}}}
@@ -74,6 +77,23 @@ func incomplete(text string) bool {
 	}
 	return strings.HasSuffix(text, "\\\n")
 }
+
+// promptForInput shows that the running command waits for input. Otherwise the user would take it
+// for slow, and the next command would become its input.
+func (t *Terminal) promptForInput() (done func()) {
+	const inputPrompt = "< "
+	if t.prompt == "" {
+		t.showPrompt(inputPrompt)
+	}
+	return func() {
+		if t.prompt == inputPrompt {
+			t.showPrompt("")
+		}
+	}
+}
+
+// Variable returns the value of a variable of the shell.
+func (t *Terminal) Variable(name string) string { return t.variables[name] }
 
 func (t *Terminal) showPrompt(prompt string) {
 	t.prompt = prompt

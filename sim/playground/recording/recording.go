@@ -39,8 +39,8 @@ const (
 	Watch      Kind = "watch"   // client Who opens a watch at To, or closes watch Of
 	WatchEvent Kind = "told"    // watch Of delivers events to client Who
 	Leases     Kind = "leases"  // the current leases
-	Output     Kind = "output"  // terminal Who prints Text: "input", "out" or "error"
-	Prompt     Kind = "prompt"  // terminal Who shows the prompt Text; empty while a command runs
+	Output     Kind = "output"  // terminal Who prints Text: "input", "out", "table" or "error"
+	Prompt     Kind = "prompt"  // terminal Who, with the endpoints To, shows the prompt Text or none
 	Say        Kind = "say"     // a scene's caption: "stop", "remark" or "end"
 )
 

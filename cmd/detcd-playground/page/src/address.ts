@@ -11,29 +11,41 @@ export interface Address {
   without?: boolean
 }
 
-export function readAddress(hash: string, usualScene: string): Address {
-  const query = new URLSearchParams(hash.replace(/^#/, ''))
-  const moment = Math.round(parseFloat(query.get('t') ?? '') * second)
+/** Ends every link. Without it, most prefixes of a link would be valid, and another run. */
+const linkEnd = '&end'
+
+/** Parses a URL, and throws an error if it is cut off or damaged. */
+export function readAddress(url: string, usualScene: string): Address {
+  if (!url.includes('#')) return { scene: usualScene, plan: [] }
+  const fragment = url.slice(url.indexOf('#') + 1)
+  if (!fragment.endsWith(linkEnd)) {
+    throw new Error(`This link is incomplete. Copy it again, up to and including “${linkEnd}”.`)
+  }
+  const query = new URLSearchParams(fragment), time = query.get('t')
+  // URLSearchParams would keep a broken escape as text.
+  if (/%(?![0-9a-f]{2})/i.test(fragment) || time !== null && !/^\d+(\.\d+)?$/.test(time)) {
+    throw new Error('This link is damaged. Copy it again.')
+  }
   return {
     scene: query.get('scene') ?? usualScene,
     plan: (query.get('plan') ?? '').split('\n').filter(Boolean),
-    moment: moment >= 0 ? Math.min(moment, 3600 * second) : undefined,
+    moment: time === null ? undefined : Math.round(Math.min(+time, 3600) * second),
     without: query.has('without'),
   }
 }
 
-/** The result has no quotes, so it can be quoted in a shell. */
+/** Returns the fragment, with its "#". It has no quotes, so it can be quoted in a shell. */
 export function writeAddress(a: Address): string {
   const query = new URLSearchParams({ scene: a.scene })
   if (a.without) query.set('without', 'protection')
   if (a.plan.length) query.set('plan', a.plan.join('\n'))
   if (a.moment !== undefined) query.set('t', seconds(a.moment, 6))
-  return query.toString()
+  return `#${query}${linkEnd}`
 }
 
 /** Returns the absolute URL. */
 export function wholeAddress(a: Address): string {
-  return new URL('#' + writeAddress(a), location.href).href
+  return new URL(writeAddress(a), location.href).href
 }
 
 export function typedLine(at: number, terminal: string, text: string): string {

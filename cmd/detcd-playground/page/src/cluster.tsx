@@ -1,13 +1,12 @@
 // The diagram: members, clients, and messages in flight.
 import { chooseMember, chosenMember, explain, panel } from './choice'
-import { type Event, type Film, type Member, second, seconds, sentence } from './film'
+import { type Event, type Film, isCut, type Member, second, seconds, sentence } from './film'
 import { along, type Card, layOut, type Place, type Point, way } from './layout'
 import { now, run } from './player'
 
 const at = (p: Point) => `translate(${p.x.toFixed(1)} ${p.y.toFixed(1)})`
 const short = (text: string, most: number) => text.length > most ? text.slice(0, most - 1) + '…' : text
 export const standing = (m: Member) => m.process === 'up' ? m.role : m.process
-export const isCut = (from: Member, to: string) => !!from.cut?.split(' ').includes(to)
 
 export function Cluster() {
   const film = run.value.shown, time = now.value

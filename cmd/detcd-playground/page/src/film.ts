@@ -14,6 +14,8 @@ export interface Member {
   ahead?: number; drift?: number; disk?: string; cut?: string
 }
 
+export const isCut = (from: Member, to: string) => !!from.cut?.split(' ').includes(to)
+
 export interface Lease {
   id: string; owner: string; ttl: number; ends?: number; keys?: string[]; lock?: string; place?: number
 }

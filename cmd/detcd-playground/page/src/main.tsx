@@ -6,10 +6,10 @@ import { Clients } from './clients'
 import { Cluster, Legend } from './cluster'
 import { Console } from './console'
 import { MemberPanel } from './member'
-import { open, run, tick } from './player'
+import { failure, open, run, tick } from './player'
 import { Replay } from './replay'
 import { load } from './simulator'
-import { Header, type Scene, scenes, Story, usualScene } from './story'
+import { Failure, Header, type Scene, scenes, Story, usualScene } from './story'
 import { onKey, Timeline } from './timeline'
 import { Why } from './why'
 import './style.css'
@@ -28,7 +28,18 @@ function Panel() {
   )
 }
 
-const openAddress = () => open(readAddress(location.hash, usualScene()))
+function Page() {
+  if (failure.value) return <Failure />
+  return <><Header /><Story /><main><Cluster /><Legend /></main><Panel /><Timeline /></>
+}
+
+function openAddress() {
+  try {
+    void open(readAddress(location.href, usualScene()))
+  } catch (e) {
+    void open({ scene: '', plan: [] }, (e as Error).message)
+  }
+}
 
 let drawn = 0
 function draw(time: number) {
@@ -37,9 +48,9 @@ function draw(time: number) {
   drawn = time
 }
 
-void openAddress()
+openAddress()
 load<Scene[]>('scenes').then((all) => { scenes.value = all }, (e) => { run.value.error.value = e.message })
 addEventListener('popstate', openAddress)
 addEventListener('keydown', onKey)
-render(<><Header /><Story /><main><Cluster /><Legend /></main><Panel /><Timeline /></>, document.getElementById('page')!)
+render(<Page />, document.getElementById('page')!)
 requestAnimationFrame(draw)

@@ -1,8 +1,8 @@
 // One member's panel: its fault buttons, and the causes of its state.
 import { chosenMember } from './choice'
-import { isCut, standing } from './cluster'
-import type { Member } from './film'
-import { now, run, type } from './player'
+import { standing } from './cluster'
+import { isCut, type Member } from './film'
+import { canType, now, run, type } from './player'
 import { Events } from './why'
 
 const runs = (m: Member) => m.process !== 'down'
@@ -36,13 +36,13 @@ export function MemberPanel() {
     <>
       <h2 class="large">{name}: {standing(m)}</h2>
       <div class="faults">
-        <fieldset class="actions" disabled={run.value.address.without}>
+        <fieldset class="actions" disabled={!canType.value}>
           <legend>Inject a fault</legend>
           {faults.map(([fault, label, can]) => <Act command={`fault ${fault} ${name}`} label={label} can={can(m)} />)}
           {[...members.keys()].filter((to) => to !== name).map((to) =>
             <Act command={`fault cut ${name} ${to}`} label={`Cut link to ${to}`} can={!isCut(m, to)} />)}
         </fieldset>
-        <fieldset class="actions" disabled={run.value.address.without}>
+        <fieldset class="actions" disabled={!canType.value}>
           <legend>Recover</legend>
           <Act command={`boot ${name}`} label="Restart only" can={!runs(m)} />
           <Act command={`mend ${name}`} label={`Repair ${name}`} can />

@@ -1,5 +1,5 @@
 // Playback: the displayed time, and how it advances.
-import { batch, signal } from '@preact/signals'
+import { batch, computed, signal } from '@preact/signals'
 import { type Address, writeAddress } from './address'
 import { type Event, type Film, second } from './film'
 import { Run } from './run'
@@ -14,6 +14,17 @@ export const reading = signal(false)
 /** The page has waited for the simulator for a while. */
 export const starved = signal(false)
 
+/** The displayed time is the last of a run that cannot continue. */
+export const atEnd = computed(() => {
+  const { over, until } = run.value.shown
+  return !!over && now.value >= until
+})
+/** Whether input at the displayed time would run. */
+export const canType = computed(() =>
+  !run.value.address.without && !run.value.error.value && !atEnd.value)
+/** The error of a run that could not begin. */
+export const failure = computed(() => run.value.shown.length ? '' : run.value.error.value)
+
 /** How far the simulator runs ahead at normal speed. */
 const lead = 0.3 * second
 /** Real milliseconds. */
@@ -21,8 +32,10 @@ let readFor = 0, starvedFor = 0, addressAge = 0
 /** The URL stays unchanged until the user acts. */
 let touched = false
 
-export async function open(address: Address) {
+/** Shows a run. One with an error shows only that. */
+export async function open(address: Address, error = '') {
   const opened = new Run(address)
+  opened.error.value = error
   run.value.close()
   touched = false
   batch(() => {
@@ -73,6 +86,7 @@ export async function step(forward: boolean) {
 
 /** Types lines at a terminal of the simulated world. */
 export function type(terminal: string, text: string) {
+  if (!canType.value) return
   // While paused, input belongs at the exact time, unless the run is too long to replay.
   const exact = (!playing.value || reading.value) && now.value < 60 * second
   const slack = exact ? 0 : lead * Math.max(1, rate.value) + 1
@@ -121,9 +135,9 @@ export function tick(ms: number) {
     starvedFor = run.value.canGrow && now.value >= until && (playing.value || !until) ? starvedFor + ms : 0
     starved.value = starvedFor > 400
   })
-  if (touched && (addressAge += ms) > 400) { // browsers limit the rate of URL changes
+  if (touched && !failure.value && (addressAge += ms) > 400) { // browsers limit the rate of URL changes
     addressAge = 0
-    const hash = '#' + writeAddress(here())
+    const hash = writeAddress(here())
     if (location.hash !== hash) history.replaceState(null, '', hash)
   }
 }

@@ -67,7 +67,8 @@ export class Run {
    */
   type(terminal: string, lines: string[], time: number, slack: number): number {
     const plan = planUpTo(this.address.plan, time)
-    if (this.opened && plan.length === this.address.plan.length && this.asked - time <= slack) {
+    const continues = this.opened && !this.film.over && plan.length === this.address.plan.length
+    if (continues && this.asked - time <= slack) {
       time = Math.max(time, this.asked)
     } else {
       time = Math.min(time, this.film.until)

@@ -4,7 +4,10 @@ import { type Address, setting, writeAddress } from './address'
 import { explain } from './choice'
 import { type Film, headline, second, sentence } from './film'
 import icon from './icon.svg'
-import { now, open, play, playing, reading, run, starved, type } from './player'
+import {
+  atEnd, canType, failure, now, open, play, playing, reading, run, starved, type,
+} from './player'
+import { quorumNote } from './quorum'
 import { Share } from './share'
 
 /** play.Scene documents the fields. */
@@ -26,19 +29,34 @@ function skipForGood() {
 }
 
 function go(address: Address) {
-  history.pushState(null, '', '#' + writeAddress(address))
+  history.pushState(null, '', writeAddress(address))
   void open(address)
 }
 
+const title = <h1><img src={icon} alt="" />detcd <span>playground</span></h1>
+
+/** Replaces the whole page, as a run that never began has no picture, verdict or controls. */
+export function Failure() {
+  return (
+    <section class="failure">
+      {title}
+      <p class="error" role="alert">{failure.value}</p>
+      <a href={location.pathname}>Start over</a>
+    </section>
+  )
+}
+
 export function Header() {
-  const { scene, plan, without } = run.value.address
+  const { scene, plan } = run.value.address
+  const scripted = scenes.value.some((s) => s.name === scene && s.group !== 'free')
+  const fixed = scripted ? 'This scene has its own cluster. Select a sandbox first.' : undefined
   const members = setting(plan, 'Members') ?? '3', seed = setting(plan, 'Seed') ?? ''
   const anew = (members: string, seed: string) =>
     go({ scene: scene === 'empty' ? scene : 'free', plan: [`set Members ${members}`, `set Seed ${seed || 1}`] })
   return (
     <header class="row">
       <div class="about">
-        <h1><img src={icon} alt="" />detcd <span>playground</span></h1>
+        {title}
         <p>
           <a href={project} rel="noreferrer" target="_blank">detcd</a> is a replicated key-value store
           with etcd's API.
@@ -51,12 +69,14 @@ export function Header() {
           </optgroup>
         ))}
       </select>
-      <select aria-label="Members" value={members} onChange={(e) => anew(e.currentTarget.value, seed)}>
+      <select aria-label="Members" value={members} disabled={scripted} title={fixed}
+        onChange={(e) => anew(e.currentTarget.value, seed)}>
         {[1, 3, 5, 7].map((n) => <option value={n}>{n} {n > 1 ? 'members' : 'member'}</option>)}
       </select>
       <input type="number" aria-label="Seed" placeholder="Seed" min="0" max="999999999" value={seed}
+        disabled={scripted} title={fixed}
         onChange={(e) => e.currentTarget.reportValidity() && anew(members, String(+e.currentTarget.value))} />
-      <button class="primary" disabled={without} onClick={() => type('hand', 'mend')}>Repair all</button>
+      <button class="primary" disabled={!canType.value} onClick={() => type('hand', 'mend')}>Repair all</button>
       <Share />
     </header>
   )
@@ -67,13 +87,11 @@ function caption(film: Film, time: number): string {
   const said = film.track('say').last(time), news = film.track('news').last(time)
   if (said && (said.class !== 'end' || said === news)) return sentence(said)
   if (!news) return film.length ? 'The members start and elect their first leader.' : ''
-  const voters = [...film.members(time).values()].filter((m) => m.role !== 'learner')
-  const up = voters.filter((m) => m.process === 'up')
   const [first] = headline(news)
   const text = news.class === 'leader' ? `A quorum elected ${first.replace(' is ', ' ')}` : first
   const told = text.replace(/\.?$/, '.')
-  if (up.length <= voters.length / 2) return `${told} Quorum is lost, so no write can commit.`
-  if (!up.some((m) => m.role === 'leader')) return `${told} There is no leader, so writes wait for an election.`
+  const note = quorumNote(film.members(time))
+  if (note) return `${told} ${note}`
   const refusal = film.track('output hand').last(time)
   return refusal?.class === 'error' && refusal.at > Math.max(news.at, time - 3 * second) ? refusal.text! : told
 }
@@ -81,7 +99,7 @@ function caption(film: Film, time: number): string {
 export function Story() {
   const text = useComputed(() => {
     const film = run.value.shown
-    return film.over && now.value >= film.until ? `${film.over} Rewind, or select a scene.` : caption(film, now.value)
+    return atEnd.value ? `${film.over} Rewind, or start over.` : caption(film, now.value)
   })
   const ended = useComputed(() => run.value.shown.track('say').last(now.value)?.class === 'end').value
   const news = useComputed(() => run.value.shown.track('news').last(now.value)).value
@@ -89,6 +107,8 @@ export function Story() {
   const at = scenes.value.findIndex((s) => s.name === address.scene), scene: Scene | undefined = scenes.value[at]
   const next = scenes.value.find((s, i) => i > at && s.group !== 'free')
   const again = (without: boolean) => go({ scene: address.scene, plan: [], without })
+  const settings = address.plan.filter((line) => line.startsWith('set '))
+  const startOver = () => go({ ...address, plan: settings, moment: undefined })
   return (
     <section class={`story ${address.without ? 'recorded' : ''} ${ended ? 'ended' : ''}`} aria-label="Caption">
       <p class="sentence" aria-live="polite" aria-atomic="true">{text}</p>
@@ -105,6 +125,7 @@ export function Story() {
           </>
         )}
         {ended && next && <button onClick={() => go({ scene: next.name, plan: [] })}>Next: {next.title.split(' (')[0]}</button>}
+        <button onClick={startOver}>Start over</button>
         {scene?.report && <a href={scene.report} rel="noreferrer" target="_blank">Postmortem</a>}
         {address.scene === 'opening' && <button class="plain" onClick={skipForGood}>Always skip the intro</button>}
         {starved.value && <small role="status">Waiting for the simulator…</small>}

@@ -31,7 +31,7 @@ function causesOf(film: Film, e: Event): Event[] {
 
 export function Why() {
   const film = run.value.shown, e = chosenEvent.value
-  if (!e || film.event(e.id) !== e) {
+  if (!e || film.event(e.id) !== e || e.at > now.value) {
     return (
       <>
         <p class="dim">Select a message in the diagram, or an event below, to see its causes and source code.</p>

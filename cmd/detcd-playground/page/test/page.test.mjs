@@ -36,10 +36,23 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
   const see = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor({ state: 'attached' });
   const picture = (of, name) => process.env.PICTURES && of.screenshot({ path: join(process.env.PICTURES, `playground-${name}.png`) });
 
+  /** Saves a picture in each color scheme, at a desktop's and a phone's width. */
+  async function pictures(of, name) {
+    if (!process.env.PICTURES) return;
+    for (const [width, height] of [[390, 844], [1280, 760]]) {
+      await of.setViewportSize({ width, height });
+      for (const colorScheme of ['dark', 'light']) {
+        await of.emulateMedia({ colorScheme });
+        const path = join(process.env.PICTURES, `${name}-${width}-${colorScheme}.png`);
+        await of.screenshot({ path, fullPage: true, animations: 'disabled' });
+      }
+    }
+  }
+
   /** Opens an address without loading the simulator again. */
-  async function go(query) {
-    await page.goto(`${site.address}#${new URLSearchParams(query)}`);
-    await see('.member.leader');
+  async function go(query, ready = '.member.leader') {
+    await page.goto(`${site.address}#${new URLSearchParams(query)}&end`);
+    await see(ready);
   }
 
   async function type(text, expected) {
@@ -133,7 +146,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     const address = page.url();
     await page.getByLabel('Time').fill('1');
     await see('[role=log]', 'Try:');
-    await page.waitForFunction(() => location.hash.endsWith('t=1.000000'));
+    await page.waitForFunction(() => location.hash.endsWith('t=1.000000&end'));
     await page.goto(address);
     await see('.now', moment);
     assert.deepEqual(await shown(), was);
@@ -146,16 +159,139 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     for (const cause of ['log matches up to entry', 'has synced entry', 'append entry', 'put colour=green']) await see('#panel li', cause);
     await page.locator('#panel li', { hasText: 'append entry' }).click();
     await see('#panel pre', 'func (m *Member) sendRaft');
-    assert.match(await page.getByLabel('debugger').inputValue(), /detcd-sim debug -at=\d+ -address='scene=write/);
+    assert.match(await page.getByLabel('debugger').inputValue(), /detcd-sim debug -at=\d+ -address='#scene=write/);
     await picture(page, 'why');
     await page.keyboard.press(',');
     await page.keyboard.press('k');
     await button('Pause').waitFor();
   });
 
-  test('an address that is wrong says so', async () => {
-    await page.goto(`${site.address}#scene=free&plan=set+Members+9`);
-    await see('[role=alert]', 'use 1 to 7');
+  test('an address that is wrong says so, and shows no run', async () => {
+    for (const [fragment, error] of [
+      ['scene=free&plan=set+Members+9', 'use 1 to 7'], ['scene=free&t=8x', 'damaged'],
+      ['scene=fr', 'unknown scene'], ['scene=free&plan=4s+type+you+put+a+%2', 'damaged'],
+    ]) {
+      await page.goto(`${site.address}#${fragment}&end`);
+      await see('[role=alert]', error);
+      assert.equal(await page.locator('.cluster, .verdict, button').count(), 0);
+    }
+  });
+
+  test('a link that is cut at any position is refused, and offers to start over', async () => {
+    await go({ scene: 'free', plan: '4s type hand fault crash m0\n6s type you put balance 1000000 &end', t: 8 });
+    await button('Replay').click();
+    await see('.now', '8.000');
+    const link = await page.getByLabel('URL').inputValue();
+    for (let end = site.address.length + 1; end < link.length; end++) {
+      const shown = await page.evaluate(async (cut) => {
+        await new Promise((done) => {
+          addEventListener('hashchange', () => setTimeout(done), { once: true });
+          location.href = cut;
+        });
+        return document.body.innerText;
+      }, link.slice(0, end));
+      assert.match(shown, /^detcd\s+playground\s+This link is incomplete.*\s+Start over$/, link.slice(0, end));
+    }
+    const fresh = await newPage();
+    await fresh.goto(link.slice(0, -9));
+    await fresh.getByRole('alert').waitFor();
+    await fresh.keyboard.press('k'); // playing would write a whole link into the address bar
+    await fresh.evaluate(async () => {
+      for (let frame = 0; frame < 60; frame++) await new Promise(requestAnimationFrame);
+    });
+    await pictures(fresh, 'cut');
+    assert.equal(fresh.url(), link.slice(0, -9));
+    await fresh.getByRole('link', { name: 'Start over' }).click();
+    await fresh.locator('.member.leader').first().waitFor();
+    await fresh.close();
+    await page.goto(link);
+    await button('Clients').click();
+    await see('.now', '8.000');
+  });
+
+  test('the caption counts cut links toward quorum', async () => {
+    const learner = 'member add m3 --learner --peer-urls=http://m3.simulated:2380';
+    for (const [commands, t, ending] of [
+      ['fault crash m0; fault isolate m1', 8, /Quorum is lost, so no write can commit\.$/],
+      ['fault crash m0; fault cut m1 m2', 8.1, /Quorum is lost/],
+      ['fault isolate m0', 4.01, /The leader has no quorum, so writes wait for an election\.$/],
+      ['fault crash m0', 4.02, /There is no leader, so writes wait for an election\.$/],
+      ['fault cut m0 m1', 4.03, /^Messages from m0 to m1 are dropped\.$/],
+      [`${learner}; fault kill m2`, 6, /^The process of m2 is killed\.$/],
+    ]) {
+      await go({ scene: 'empty', plan: `4s type hand ${commands}`, t }, '.member');
+      await see('.now', t.toFixed(3));
+      assert.match(await page.locator('.sentence').textContent(), ending, commands);
+    }
+  });
+
+  test('the console says that a command waits for input, and shows values as they are', async () => {
+    const table = `┌${'─'.repeat(70)}┐\\n│ a │ b │\\n│ 1 │ 2 │\\n└${'─'.repeat(70)}┘\\n`;
+    await go({ scene: 'empty', t: 4 });
+    await button('Console').click();
+    await page.getByLabel('Command').fill('put lone');
+    await page.keyboard.press('Enter');
+    await see('[role=status]', 'waits for input');
+    await page.getByLabel('Command').fill('its value');
+    await page.keyboard.press('Enter');
+    await see('[role=log]', '< its value');
+    await pictures(page, 'input');
+    await button('Ctrl-D').click();
+    await see('[role=log] .out', 'OK');
+    await type('get lone', 'its value');
+    assert.equal(await button('Ctrl-D').count(), 0);
+    await type("put n $'a\\nb'", 'are not supported');
+    await type(`printf '${table}' | put box; get box`, '│ 1 │ 2 │');
+    assert.equal(await page.locator('[role=log] .table').count(), 0);
+    await type('for i in $(seq 600); do echo $i; done', 'Earlier output is omitted');
+  });
+
+  test('the arrow keys choose an endpoint, and keep a half-typed command', async () => {
+    await go({ scene: 'empty', t: 4 });
+    await button('Console').click();
+    const menu = page.getByLabel('Endpoint'), line = page.getByLabel('Command');
+    await type('export ETCDCTL_ENDPOINTS=m1; echo chosen', 'chosen');
+    assert.equal(await menu.inputValue(), 'm1');
+    await menu.press('ArrowDown');
+    await see('[role=log]', 'export ETCDCTL_ENDPOINTS=m2');
+    assert.equal(await menu.inputValue(), 'm2');
+    await line.fill('put half');
+    for (const [key, want] of [['Down', /^put half$/], ['Up', /^export/], ['Down', /^put half$/]]) {
+      await line.press(`Arrow${key}`);
+      assert.match(await line.inputValue(), want);
+    }
+    await page.getByLabel('Time').fill('3');
+    await see('.now', '3.000');
+    assert.equal(await menu.inputValue(), '');
+  });
+
+  test('a lesson keeps its cluster, and can start over', async () => {
+    await go({ scene: 'write', plan: '4s type hand fault kill m2', t: 9 });
+    await see('.member.down');
+    assert.ok(await page.getByLabel('Seed').isDisabled() && await page.getByLabel('Members').isDisabled());
+    await pictures(page, 'lesson');
+    await button('Start over').click();
+    await button('Continue').waitFor();
+    assert.equal(new URL(page.url()).hash, '#scene=write&end');
+  });
+
+  test('a run at its end takes no input until it is rewound', async () => {
+    await go({ scene: 'empty', plan: 'set Members 1', t: 1000 });
+    await see('.sentence', 'A run lasts 15 simulated minutes');
+    await button('Console').click();
+    assert.equal(await page.getByLabel('Command').count(), 0);
+    assert.ok(await button('Repair all').isDisabled());
+    await page.getByLabel('Time').fill('5');
+    await type('put a b', 'OK');
+  });
+
+  test('Trace shows no event from after the displayed time', async () => {
+    await go({ scene: 'free', t: 6 });
+    await button('Trace').click();
+    await page.locator('#panel li').first().click();
+    await see('#panel h2', 'Caused by');
+    await page.getByLabel('Time').fill('3');
+    await see('#panel p', 'Select a message');
   });
 
   test('the opening heals without the simulator, also on a phone, and can be skipped for good', async () => {
@@ -211,7 +347,7 @@ describe('the playground', { skip: !executablePath && 'Chromium is missing' }, (
     await see('.now', '5.000');
     await button('Share').click();
     await button('Link copied').waitFor();
-    const address = `${site.address}#scene=free&plan=4s+type+hand+fault+crash+m1&t=5.000000`;
+    const address = `${site.address}#scene=free&plan=4s+type+hand+fault+crash+m1&t=5.000000&end`;
     assert.equal(await page.evaluate(() => navigator.clipboard.readText()), address);
     await page.evaluate(() => Object.defineProperty(navigator, 'clipboard', { value: undefined }));
     await page.locator('.share').click();

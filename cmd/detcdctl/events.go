@@ -17,10 +17,12 @@ import (
 
 const eventsHelp = `Show what has happened in the cluster, oldest first: starts, elections and their causes, changes of
 health, lost connections, alarms, changes of members and format, snapshot transfers, and failures
-of disks, backups and TLS files. Each line names the members that recorded it. ! marks a problem.
+of disks, backups and TLS files, and the errors of the server log. Each line names the members that
+recorded it. ! marks a problem.
 
 Members keep their last 100 events of each kind in memory, so a restart empties a member's list.
-Times are by the members' clocks, in this machine's time zone.
+Times are in this machine's time zone. If clocks are skewed, they are by that of the first endpoint
+that responds.
 
 It works without quorum, and has the permissions of top. Output formats: simple, json.`
 
@@ -83,26 +85,29 @@ type eventLists struct {
 	members  []*inspectpb.Peer
 	// clusters has the given endpoints' cluster IDs. A discovered address may have been reused.
 	clusters []uint64
+	// clock is the clockOffset of the first response, to whose clock the others are converted.
+	clock *time.Duration
 }
 
 // query adds the responses of the prober's endpoints, and with others, those of their peers.
 func (l *eventLists) query(pr *prober, others bool) {
 	request := &inspectpb.ActivityRequest{Seconds: topSeconds, Events: true, Others: others}
 	var listed sync.Map // each address's member ID, which another cluster's list could replace
-	all := queryAll(pr, func(ctx context.Context, m *probedMember) *inspectpb.ActivityResponse {
+	all := queryAll(pr, func(ctx context.Context, m *probedMember) memberResponse {
 		listed.Store(m, m.info.GetID())
 		if m.err != nil {
-			return nil
+			return memberResponse{}
 		}
 		client := inspectpb.NewInspectClient(m.client.ActiveConnection())
 		response, err := client.Activity(ctx, request)
 		if err != nil {
 			m.err = pr.explain(err, pr.app.global.commandTimeout)
 		}
-		return response
+		return memberResponse{activity: response, clockOffset: clockOffset(response)}
 	})
-	for i, response := range all {
+	for i := range all {
 		m := pr.members[i]
+		response := all[i].activity
 		if response == nil {
 			l.failures[m.info.GetID()] = m.err.Error()
 			continue
@@ -115,6 +120,7 @@ func (l *eventLists) query(pr *prober, others bool) {
 			l.failures[id.(uint64)] = "another cluster answers at its address"
 			continue
 		}
+		l.alignClock(response, all[i].clockOffset)
 		l.lists[m.status.GetHeader().GetMemberId()] = response.GetEvents()
 		for _, other := range response.GetOthers() {
 			if len(other.GetEvents()) > 0 || l.lists[other.GetMember()] == nil {
@@ -126,6 +132,22 @@ func (l *eventLists) query(pr *prober, others bool) {
 				l.members = append(l.members, peer)
 			}
 		}
+	}
+}
+
+// alignClock converts a response's events to the clock of the first one. Its member has already
+// converted those of its peers to its own.
+func (l *eventLists) alignClock(a *inspectpb.ActivityResponse, offset time.Duration) {
+	if l.clock == nil {
+		l.clock = &offset
+	}
+	skew := *l.clock - offset
+	if skew.Abs() <= clusterhealth.MaxClockSkew {
+		return
+	}
+	clusterhealth.Shift(a.GetEvents(), skew)
+	for _, other := range a.GetOthers() {
+		clusterhealth.Shift(other.GetEvents(), skew)
 	}
 }
 

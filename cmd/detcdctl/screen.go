@@ -122,12 +122,16 @@ func (s *screen) draw(t *show.Top, sortColumn int) error {
 	if len(t.Members) > 0 {
 		lines = t.Lines(width, sortColumn)
 	}
+	footer := "q: quit   < >: sort   " + time.Now().Format(time.TimeOnly)
+	if hidden := len(lines) - (height - 1); hidden > 0 {
+		footer += fmt.Sprintf("   lines not shown: %d", hidden)
+	}
 	var b bytes.Buffer
 	b.WriteString(cursorHome)
 	for _, line := range lines[:min(len(lines), height-1)] {
 		fmt.Fprint(&b, styles[line.Kind], line.Text, resetStyle, eraseLine, "\r\n")
 	}
-	fmt.Fprint(&b, eraseBelow, "q: quit   < >: sort   ", time.Now().Format(time.TimeOnly))
+	fmt.Fprint(&b, eraseBelow, footer[:min(len(footer), width)])
 	_, err = s.out.Write(b.Bytes())
 	return err
 }

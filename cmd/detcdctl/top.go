@@ -22,10 +22,11 @@ const topHelp = `Show the cluster's health, each member's throughput and latency
 busiest keys. On a terminal the display refreshes until you press q; < and > select the sort column.
 Piped output is printed once.
 
-P50 and P99 are write latency, and SYNC P99 is fsync latency. With continuous backup, UNSHIPPED is
-the age of the oldest write that is not backed up. MEMORY excludes garbage and the binary, so it is
-below the RSS. BEHIND counts the Raft entries by which a member trails the most advanced one.
-VERSION is detcd's, and FORMAT is the data format.
+WRITES/S counts puts and deletes. P50 and P99 are write latency, and SYNC P99 is fsync latency. Rates
+and latencies cover the last 5 to 15 s. With continuous backup, UNSHIPPED is the age of the oldest
+write that is not backed up. MEMORY excludes garbage and the binary, so it is below the RSS. BEHIND
+counts the Raft entries by which a member trails the most advanced one. VERSION is detcd's, and
+FORMAT is the data format. The web UI has the same names.
 
 It works without quorum. A member counts as down after 1.5 s, unless --command-timeout is set.`
 
@@ -157,10 +158,17 @@ func (pr *prober) requestActivity(ctx context.Context, member *probedMember,
 		return resp
 	}
 	resp.activity = activity
-	if times := activity.GetUnixMs(); len(times) > 0 {
-		resp.clockOffset = time.Until(time.UnixMilli(times[len(times)-1]))
-	}
+	resp.clockOffset = clockOffset(activity)
 	return resp
+}
+
+// clockOffset estimates from a fresh response how far its member's clock is ahead of the local one.
+func clockOffset(a *inspectpb.ActivityResponse) time.Duration {
+	times := a.GetUnixMs()
+	if len(times) == 0 {
+		return 0
+	}
+	return time.Until(time.UnixMilli(times[len(times)-1]))
 }
 
 // topMember converts a response into a row. info is the member at the endpoint, or nil.
@@ -197,30 +205,19 @@ func (m *memberResponse) name() string {
 	return fmt.Sprintf("%x", id)
 }
 
-// clockSkewThreshold is the skew that top tolerates. A response may itself be a second old.
-const clockSkewThreshold = 5 * time.Second
-
 // collectProblems returns the members' problems without duplicates, and any clock skew.
 func collectProblems(all []memberResponse) (problems []show.TopProblem) {
-	var earliest, latest *memberResponse
-	for i := range all {
-		resp := &all[i]
-		if resp.err == nil && (earliest == nil || resp.clockOffset < earliest.clockOffset) {
-			earliest = resp
-		}
-		if resp.err == nil && (latest == nil || resp.clockOffset > latest.clockOffset) {
-			latest = resp
+	var clocks []clusterhealth.Clock
+	for _, resp := range all {
+		if resp.err == nil {
+			clocks = append(clocks, clusterhealth.Clock{Member: resp.name(), Offset: resp.clockOffset})
 		}
 		for _, p := range resp.activity.GetProblems() {
 			problems = addProblem(problems, toTopProblem(p), resp.name())
 		}
 	}
-	if earliest != nil && latest.clockOffset-earliest.clockOffset > clockSkewThreshold {
-		problems = append(problems, show.TopProblem{
-			Text: fmt.Sprintf("Clock skew: %s is %v ahead of %s.", latest.name(), (latest.clockOffset - earliest.clockOffset).Round(time.Second), earliest.name()),
-			Advice: "Synchronize the clocks with NTP. Certificates, tokens and log timestamps depend " +
-				"on them.",
-		})
+	for _, p := range clusterhealth.ClockSkew(clocks) {
+		problems = append(problems, toTopProblem(p))
 	}
 	return problems
 }

@@ -39,7 +39,7 @@ var incidents = []struct {
 		`! lost the connection to m0: no response`,
 		`! m[12] was elected leader in term \d+: m0 was silent for an election timeout`}},
 	{"NOSPACE", stageNoSpace, []string{
-		`m0 +! rejected a write that exceeds the quota of 4.0 MiB`, `! NOSPACE alarm of m0 was raised`}},
+		`m0 +! rejected a write that exceeds the quota of 4.2 MB`, `! NOSPACE alarm of m0 was raised`}},
 	{"bad certificate", stageBadCertificate, []string{
 		`m1 +! kept its old TLS files, as the reload failed: the key does not match the certificate`}},
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -45,6 +47,16 @@ func OtherCluster(peer string) *inspectpb.Problem {
 func NoResponse(down, voters int) *inspectpb.Problem {
 	return urgentProblem(fmt.Sprintf("No response from %d of %d voting members. If they are "+
 		"down, quorum is lost and writes fail.", down, voters), adviceRestoreQuorum)
+}
+
+// NoSpaceEffect describes a NOSPACE alarm. exhaustedQuota is 0 if the quota is not its cause.
+func NoSpaceEffect(exhaustedQuota int64) string {
+	const effect = "writes that add data are rejected"
+	if exhaustedQuota == 0 {
+		return effect
+	}
+	return "the data has reached the quota of " + humanize.Bytes(uint64(exhaustedQuota)) + ", so " +
+		effect
 }
 
 func urgentProblem(text, advice string) *inspectpb.Problem {

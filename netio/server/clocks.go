@@ -36,7 +36,7 @@ func (s *instance) checkClocks() {
 func (s *instance) checkClock(peer transport.PeerStatus) {
 	for _, url := range peer.URLs {
 		sent := time.Now()
-		peerTime, ok := s.probeTime(url)
+		peerTime, ok := s.probeTime(s.ctx, url)
 		if !ok {
 			continue // the transport reports unreachable peers
 		}
@@ -53,8 +53,8 @@ func (s *instance) checkClock(peer transport.PeerStatus) {
 }
 
 // probeTime requests the time of the member at a peer URL.
-func (s *instance) probeTime(url string) (_ time.Time, ok bool) {
-	ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
+func (s *instance) probeTime(ctx context.Context, url string) (_ time.Time, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+probePath, nil)
 	if err != nil {

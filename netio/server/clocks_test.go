@@ -28,7 +28,7 @@ func TestClocks_WarnsOnlyAboutAPeerThatDiffers(t *testing.T) {
 	s := startThree(t, func(c *config.Member) { c.Logger = zap.New(core) })[0]
 	warnings := func() []observer.LoggedEntry { return logs.FilterFieldKey("clock-drift").All() }
 	await(t, "time of a real peer", func() bool {
-		_, ok := s.instance().probeTime(s.instance().peers.Peers()[0].URLs[0])
+		_, ok := s.instance().probeTime(t.Context(), s.instance().peers.Peers()[0].URLs[0])
 		return ok
 	})
 	s.instance().checkClocks()

@@ -338,6 +338,7 @@ func (s *instance) openAPIServer(identity boot.Identity, lines *logging.Lines) (
 		PeerRoundTrip: func(url string, r *http.Request) (*http.Response, error) {
 			return s.peers.PeerRoundTrip(url, r)
 		},
+		PeerTime: s.probeTime,
 	})
 	latch := call.Admitter{
 		Limits: limits, Tokens: tokens, Secrets: secrets.NewPasswords(c.BcryptCost),
@@ -404,7 +405,11 @@ func (s *instance) serveWhenJoined() {
 	s.runPeriodically(events.AlarmInterval, func() {
 		view := s.driver.View()
 		defer view.Release()
-		s.events.CheckAlarms(view.Alarms())
+		s.events.CheckAlarms(view.Alarms(),
+			recorder.ExhaustedQuota(view.QuotaBytes(), quotaBytes(&s.config)))
+		for _, m := range view.Members() {
+			s.events.NoteName(m.ID, m.Name)
+		}
 	})
 	s.runPeriodically(clockCheckInterval, s.checkClocks)
 	s.finishRepair()

@@ -1185,7 +1185,7 @@ type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By the clock of the member that recorded it first.
 	UnixMs int64 `protobuf:"varint,1,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
-	// One of start, leader, health, peer, alarm, quota, member, format, snapshot, backup, disk or tls.
+	// Such as start, leader, health, peer, alarm, quota, member, snapshot, backup, disk or error.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	// It names members as {ID}, in hexadecimal. A timeline has their names instead.
 	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
@@ -1196,7 +1196,7 @@ type Event struct {
 	// How often it has recurred, and when it last did.
 	Repeats    uint32 `protobuf:"varint,6,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	LastUnixMs int64  `protobuf:"varint,7,opt,name=last_unix_ms,json=lastUnixMs,proto3" json:"last_unix_ms,omitempty"`
-	// Events with the same key, if any, describe one fact. The highest rank knows most about it.
+	// Events whose keys have the same first line describe one fact. The highest rank knows most.
 	Key           string `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	Rank          uint32 `protobuf:"varint,9,opt,name=rank,proto3" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1441,7 +1441,7 @@ func (x *MemberDetails) GetHistory() uint64 {
 	return 0
 }
 
-// Numbers holds the time series of one member, with timestamps from its own clock.
+// Numbers holds the time series of one member, with times by the serving member's clock.
 type Numbers struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Member uint64                 `protobuf:"varint,1,opt,name=member,proto3" json:"member,omitempty"`

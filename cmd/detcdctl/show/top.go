@@ -312,8 +312,10 @@ func (t *Top) table(width, sortColumn int) []string {
 			}
 			rows = append(rows, []string{Plain(cmp.Or(m.Name, hexID(m.ID))), role})
 		}
+		var omitted []string
 		for i, c := range t.columns() {
 			if c.rank > maxRank && sortColumn != i+1 {
+				omitted = append(omitted, c.header)
 				continue
 			}
 			header := c.header
@@ -334,7 +336,11 @@ func (t *Top) table(width, sortColumn int) []string {
 			}
 		}
 		if rendered := alignColumns(rows); width == 0 || maxRank == 0 || runewidth.StringWidth(rendered[0]) <= width {
-			return t.withVersions(rows, width)
+			lines := t.withVersions(rows, width)
+			if len(omitted) > 0 {
+				lines = append(lines, wrapText("Too narrow for: "+strings.Join(omitted, ", "), width)...)
+			}
+			return lines
 		}
 	}
 }

@@ -58,8 +58,9 @@ func TestTop_ShowsVersionsAtAnyWidth(t *testing.T) {
 		{Name: "old"},
 	}}
 	for width, ends := range map[int][]string{
-		0:  {"BEHIND  VERSION  FORMAT", "0.2.0      12", "-       -"},
-		60: {"", "", "", "detcd 0.2.0, data format 12: m1", "detcd before 0.2.0: old"},
+		0: {"BEHIND  VERSION  FORMAT", "0.2.0      12", "-       -"},
+		60: {"", "", "", "detcd 0.2.0, data format 12: m1", "detcd before 0.2.0: old",
+			"Too narrow for: P50, SYNC P99, FREE, CLIENTS, WATCHERS,", "EVENTS/S, LEASES, BEHIND"},
 	} {
 		lines := top.Lines(width, 0)
 		for i, want := range ends {

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/node/port"
 )
@@ -14,8 +15,9 @@ import (
 // AlarmInterval is the time between calls of CheckAlarms. Polling keeps the event loop free of it.
 const AlarmInterval = time.Second
 
-// CheckAlarms records how the alarms have changed.
-func (l *List) CheckAlarms(alarms []*pb.AlarmMember) {
+// CheckAlarms records how the alarms have changed. exhaustedQuota is this member's quota if its data
+// has reached that, or else 0. So the cause of NOSPACE survives a restart of the alarm's owner.
+func (l *List) CheckAlarms(alarms []*pb.AlarmMember, exhaustedQuota int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	active := map[string]bool{}
@@ -33,7 +35,7 @@ func (l *List) CheckAlarms(alarms []*pb.AlarmMember) {
 			text = name + " was active when this member started"
 		}
 		if a.GetAlarm() == pb.AlarmType_NOSPACE {
-			text += ": writes that add data are rejected"
+			text += ": " + clusterhealth.NoSpaceEffect(exhaustedQuota)
 		}
 		l.add(&inspectpb.Event{Kind: "alarm", Text: text, Problem: true})
 	}

@@ -1,6 +1,6 @@
 // Package events keeps a member's recent events, for `detcdctl events` and the web UI. It takes
 // them from the server log's calls, whatever the log level, from the member's observer, and from
-// its alarms. verdict.Timeline merges the lists of all members.
+// its alarms. clusterhealth.Timeline merges the lists of all members.
 //
 // Any user may read the events, and a bug report includes them. So a text consists only of
 // constants, member IDs, numbers, and words that the program has chosen.
@@ -32,12 +32,23 @@ type List struct {
 	// alarms has the active alarms by their names in texts. It is nil before the first check.
 	alarms   map[string]bool
 	election election
+	// names has the names of present and former members, by ID.
+	names map[string]string
 	// joined is set once the member has applied the entries from before its start.
 	joined bool
 }
 
 // NewList returns an empty list.
-func NewList() *List { return &List{unreachable: map[string]bool{}} }
+func NewList() *List {
+	return &List{unreachable: map[string]bool{}, names: map[string]string{}}
+}
+
+// NoteName remembers a member's name for the event of its removal, when the cluster has dropped it.
+func (l *List) NoteName(id uint64, name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.names[fmt.Sprintf("%x", id)] = name
+}
 
 // All returns a copy of the events, oldest first.
 func (l *List) All() (all []*inspectpb.Event) {
@@ -68,10 +79,26 @@ func (l *List) add(e *inspectpb.Event) {
 		}
 	}
 	if len(ofKind) == maxPerKind {
-		l.events = slices.Delete(l.events, ofKind[0], ofKind[0]+1)
+		l.drop(ofKind[0])
 	}
 	e.UnixMs = now
 	l.events = append(l.events, e)
+}
+
+// drop removes an event. One event for each kind counts the dropped ones, and covers their times.
+func (l *List) drop(i int) {
+	dropped := l.events[i]
+	text := fmt.Sprintf("an event of kind %s is omitted: a member keeps its last %d",
+		dropped.GetKind(), maxPerKind)
+	for _, e := range l.events {
+		if e.GetText() == text {
+			e.Repeats++
+			e.LastUnixMs = dropped.GetUnixMs()
+			l.events = slices.Delete(l.events, i, i+1)
+			return
+		}
+	}
+	l.events[i] = &inspectpb.Event{UnixMs: dropped.GetUnixMs(), Kind: "omitted", Text: text}
 }
 
 // repeatMs is the pause after which the same text is a new incident.

@@ -88,7 +88,8 @@ func TestList_KeepsRareEventsBesideAFlappingPeer(t *testing.T) {
 		log.Log(port.Warn, "lost the connection to a peer", "remote-peer-id", port.MemberID(0xa))
 		log.Log(port.Info, "connected to a peer", "remote-peer-id", port.MemberID(0xa))
 	}
-	if all := l.All(); len(all) != 2+maxPerKind || all[1].GetRepeats() != 2 {
+	if all := l.All(); len(all) != 3+maxPerKind || all[1].GetRepeats() != 2 ||
+		all[2].GetKind() != "omitted" || all[2].GetRepeats() != maxPerKind-1 {
 		t.Errorf("%d events, which begin with %v", len(all), all[:3])
 	}
 }
@@ -125,11 +126,12 @@ func TestObserver_ExplainsElections(t *testing.T) {
 func TestCheckAlarms(t *testing.T) {
 	l := NewList()
 	full := []*pb.AlarmMember{{MemberID: 0xa, Alarm: pb.AlarmType_NOSPACE}}
-	l.CheckAlarms([]*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}})
-	l.CheckAlarms(full)
-	l.CheckAlarms(full)
+	l.CheckAlarms([]*pb.AlarmMember{{Alarm: pb.AlarmType_CORRUPT}}, 0)
+	l.CheckAlarms(full, 2_000_000)
+	l.CheckAlarms(full, 0)
 	wantTexts(t, l, "CORRUPT alarm was active when this member started",
-		"NOSPACE alarm of {a} was raised: writes that add data are rejected",
+		"NOSPACE alarm of {a} was raised: the data has reached the quota of 2.0 MB, so writes "+
+			"that add data are rejected",
 		"CORRUPT alarm was cleared")
 }
 
@@ -151,4 +153,36 @@ func TestList_OmitsTheChangesThatAJoiningMemberReplays(t *testing.T) {
 	logOf(l).Log(port.Info, "published local member to cluster")
 	logOf(l).Log(port.Info, "added member", "added-peer-id", port.MemberID(2))
 	wantTexts(t, l, "{2} was added")
+}
+
+func TestList_HasEveryError(t *testing.T) {
+	l := NewList()
+	log := logOf(l)
+	log.Log(port.Warn, "a warning without a rule")
+	log.Log(port.Error, "rejecting a peer", "member", port.MemberID(0xa), "why", "PRIVATE")
+	log.Log(port.Error, "failed", "member", "PRIVATE", "error", errors.New("PRIVATE: no space left"))
+	wantTexts(t, l, "rejecting a peer (member {a})", "failed: the disk is full")
+	if e := l.All()[0]; e.GetKind() != "error" || !e.GetProblem() {
+		t.Errorf("got %v", e)
+	}
+}
+
+func TestList_NamesTheScarceResource(t *testing.T) {
+	l := NewList()
+	for _, shortage := range []string{"memory: PRIVATE", "disk: PRIVATE"} {
+		logOf(l).Log(port.Warn, "this member is low on memory or disk space", "short-of", shortage)
+	}
+	wantTexts(t, l, "is low on memory", "is low on disk space")
+}
+
+func TestList_HasAReturnOverThePeersConnection(t *testing.T) {
+	l := NewList()
+	for _, message := range []string{"peer is unreachable",
+		"cannot dial peer; sending messages over its inbound connection", "connected to a peer"} {
+		logOf(l).Log(port.Warn, message, "remote-peer-id", port.MemberID(0xa))
+	}
+	wantTexts(t, l, "cannot reach {a}", "reconnected to {a}")
+	if l.All()[1].GetProblem() {
+		t.Error("the return is a problem")
+	}
 }

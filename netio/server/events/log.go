@@ -1,14 +1,17 @@
 package events
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 )
 
@@ -21,8 +24,24 @@ type logCore struct {
 // Core returns a destination for the server log.
 func (l *List) Core() zapcore.Core { return logCore{zapcore.InfoLevel, l} }
 
-func ruleOf(message string) int {
-	return slices.IndexFunc(rules, func(r rule) bool { return strings.HasPrefix(message, r.prefix) })
+// ruleOf returns the rule of a line, if it is an event.
+func ruleOf(line zapcore.Entry) (_ rule, found bool) {
+	i := slices.IndexFunc(rules, func(r rule) bool {
+		return strings.HasPrefix(line.Message, r.prefix)
+	})
+	switch {
+	case i >= 0:
+		return rules[i], true
+	case line.Level >= zapcore.ErrorLevel:
+		return errorRule(line.Message), true
+	}
+	return rule{}, false
+}
+
+// errorRule records an error by its message, so that none depends on an entry in rules. Messages
+// are constants, which TestLines_MessagesAreFixed enforces.
+func errorRule(message string) rule {
+	return rule{kind: "error", text: message + "<error><member>"}
 }
 
 // With implements zapcore.Core.
@@ -33,7 +52,7 @@ func (c logCore) Sync() error { return nil }
 
 // Check implements zapcore.Core.
 func (c logCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if c.Enabled(e.Level) && ruleOf(e.Message) >= 0 {
+	if _, found := ruleOf(e); found && c.Enabled(e.Level) {
 		return checked.AddCore(e, c)
 	}
 	return checked
@@ -43,25 +62,25 @@ var placeholder = regexp.MustCompile(`<[a-z-]+>`)
 
 // Write implements zapcore.Core.
 func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
-	i := ruleOf(line.Message)
-	if i < 0 {
+	r, found := ruleOf(line)
+	if !found {
 		return nil
 	}
 	encoded := zapcore.NewMapObjectEncoder()
 	for _, f := range fields {
 		f.AddTo(encoded)
 	}
-	text := placeholder.ReplaceAllStringFunc(rules[i].text, func(key string) string {
+	text := placeholder.ReplaceAllStringFunc(r.text, func(key string) string {
 		key = strings.Trim(key, "<>")
 		return field(key, encoded.Fields[key])
 	})
 	problem := line.Level >= zapcore.WarnLevel
-	event := &inspectpb.Event{Kind: rules[i].kind, Text: text, Problem: problem}
+	event := &inspectpb.Event{Kind: r.kind, Text: text, Problem: problem}
 
 	l := c.list
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	switch rules[i].kind {
+	switch r.kind {
 	case kindReason:
 		l.election.explain(reason{text, rankOwnReason, problem})
 		return nil
@@ -69,11 +88,15 @@ func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
 		l.election.explain(reason{text, rankExited, true})
 		return nil
 	case "peer":
+		l.unreachable[fmt.Sprint(encoded.Fields["remote-peer-id"])] = true
+	case kindReached:
 		peer := fmt.Sprint(encoded.Fields["remote-peer-id"])
-		if !problem && !l.unreachable[peer] {
-			return nil // the first connection
+		if !l.unreachable[peer] {
+			return nil // the first connection, or a second one
 		}
-		l.unreachable[peer] = problem
+		delete(l.unreachable, peer)
+		event.Kind = "peer"
+		event.Problem = false
 	case kindJoined:
 		l.joined = true
 		return nil
@@ -83,6 +106,9 @@ func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
 		}
 		if !strings.HasPrefix(line.Message, "updated") {
 			event.Key = text // it happens once, but a lagging member applies it late
+		}
+		if id, removed := encoded.Fields["removed-remote-peer-id"].(string); removed {
+			event.Key = clusterhealth.RemovalKey(text, l.names[id])
 		}
 	}
 	l.add(event)
@@ -97,12 +123,23 @@ func field(key string, value any) string {
 		return errorClass(text)
 	case key == "quota":
 		bytes, _ := value.(int64)
-		return humanize.IBytes(uint64(bytes))
+		return humanize.Bytes(uint64(bytes))
+	case key == "short-of":
+		resource, _, _ := strings.Cut(text, ":") // the rest may name directories
+		return cmp.Or(resources[resource], "memory or disk space")
+	case key == "member":
+		if _, err := strconv.ParseUint(text, 16, 64); err != nil {
+			return "" // most errors concern no other member
+		}
+		return " (member {" + text + "})"
 	case isString && (key == "to" || strings.HasSuffix(key, "-id")):
 		return "{" + text + "}"
 	}
 	return fmt.Sprint(value)
 }
+
+// resources maps the first word of a shortage's description to the words for it.
+var resources = map[string]string{"memory": "memory", "disk": "disk space"}
 
 // errorClasses pairs a part of an error's text with the words for it. The text itself may name
 // files, hosts or users.

@@ -14,12 +14,16 @@ const (
 	kindReason = "reason" // explains the next election
 	kindExited = "exited" // the same, as a follower knows it
 	kindJoined = "joined" // sets List.joined
+	// kindReached is a peer event that is no problem, whatever its level.
+	kindReached = "reached"
 )
 
-// rules lists the lines that are events. A line of level warn or above is a problem.
+// rules lists the lines that are events. A line of level warn or above is a problem. One of level
+// error needs no rule: see errorRule.
 // TestRules_MatchTheServerLog checks that each still has its line.
 var rules = []rule{
 	{"starting member", "start", "started"},
+	{"forced a new cluster", "start", "forced a new cluster, with itself as the only member"},
 	{"published local member to cluster", kindJoined, ""},
 
 	{"the leader's process exited", kindExited, "exited or was killed"},
@@ -41,7 +45,9 @@ var rules = []rule{
 
 	{"lost the connection to a peer", "peer", "lost the connection to <remote-peer-id><error>"},
 	{"peer is unreachable", "peer", "cannot reach <remote-peer-id><error>"},
-	{"connected to a peer", "peer", "reconnected to <remote-peer-id>"},
+	{"connected to a peer", kindReached, "reconnected to <remote-peer-id>"},
+	{"cannot dial peer; sending messages", kindReached, "reconnected to <remote-peer-id>"},
+	{"prober found high clock drift", "clock", "its clock differs from a peer's by over a second"},
 
 	{"added member", "member", "<added-peer-id> was added"},
 	{"removed member", "member", "<removed-remote-peer-id> was removed"},
@@ -60,7 +66,13 @@ var rules = []rule{
 	{"space quota exceeded", "quota", "rejected a write that exceeds the quota of <quota>"},
 	{"WAL writes resumed", "disk", "a WAL write was stalled for <after>"},
 	{"this member is low on disk space", "disk", "is low on disk space"},
-	{"this member is low on memory or disk space", "disk", "is low on memory or disk space"},
+	{"this member is low on memory or disk space", "disk", "is low on <short-of>"},
+	{"this member lacks the memory to catch up", "limit", "lacks the memory to catch up"},
+	{"out of memory for requests", "limit", "refuses requests for lack of memory"},
+	{"rejected client connection: file descriptor", "limit",
+		"refuses connections for lack of file descriptors"},
+	{"failed to open a file: out of file descriptors", "limit",
+		"cannot open a file for lack of file descriptors"},
 	{"not enough disk space for a snapshot", "disk", "lacks the disk space for a snapshot"},
 	{"failed to write a snapshot", "disk", "failed to write a snapshot<error>"},
 	{"data on this member's disk is damaged", "disk", "found corruption on its disk"},

@@ -6,10 +6,12 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
@@ -32,6 +34,8 @@ type peerCache struct {
 	mu        sync.Mutex // held during a fetch
 	fetchedAt time.Time
 	responses []*inspectpb.Numbers
+	// clockOffsets is how far each responding peer's clock is ahead of this member's, by ID.
+	clockOffsets atomic.Pointer[map[uint64]time.Duration]
 }
 
 // Numbers returns this member's time series for the last hour and its problems, as served at Path.
@@ -47,7 +51,8 @@ func (r *Recorder) Numbers() *inspectpb.Numbers {
 	}
 }
 
-// PeerNumbers returns the time series of the peers that respond. It implements call.Recorder.
+// PeerNumbers returns the time series of the peers that respond, with times by this member's clock.
+// It implements call.Recorder.
 func (r *Recorder) PeerNumbers() []*inspectpb.Numbers {
 	r.peers.mu.Lock()
 	defer r.peers.mu.Unlock()
@@ -60,23 +65,33 @@ func (r *Recorder) PeerNumbers() []*inspectpb.Numbers {
 	ctx, cancel := context.WithTimeout(context.Background(), peerTimeout)
 	defer cancel()
 	responses := make([]*inspectpb.Numbers, len(members))
+	offsets := make([]time.Duration, len(members))
 	var wg sync.WaitGroup
 	for i := range members {
 		if members[i].ID != uint64(r.source.ID) {
-			wg.Go(func() { responses[i] = r.fetchPeerSeries(ctx, &members[i]) })
+			wg.Go(func() { responses[i], offsets[i] = r.fetchPeerSeries(ctx, &members[i]) })
 		}
 	}
 	wg.Wait()
+	byID := map[uint64]time.Duration{}
+	for i, m := range members {
+		if responses[i] != nil || m.ID == uint64(r.source.ID) {
+			byID[m.ID] = offsets[i]
+		}
+	}
+	r.peers.clockOffsets.Store(&byID)
 	r.peers.responses = slices.DeleteFunc(responses, func(n *inspectpb.Numbers) bool { return n == nil })
 	r.peers.fetchedAt = time.Now()
 	return r.peers.responses
 }
 
 // fetchPeerSeries returns a peer's time series, or nil if the peer is down, slow or too old.
-func (r *Recorder) fetchPeerSeries(ctx context.Context, m *logentry.MemberInfo) *inspectpb.Numbers {
+// Its times are corrected by clockOffset.
+func (r *Recorder) fetchPeerSeries(ctx context.Context,
+	m *logentry.MemberInfo) (_ *inspectpb.Numbers, clockOffset time.Duration) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://member"+Path, nil)
 	if err != nil {
-		return nil
+		return nil, 0
 	}
 	for _, url := range m.PeerURLs {
 		resp, err := r.source.PeerRoundTrip(url, req)
@@ -88,8 +103,30 @@ func (r *Recorder) fetchPeerSeries(ctx context.Context, m *logentry.MemberInfo) 
 		n := &inspectpb.Numbers{}
 		valid := err == nil && resp.StatusCode == http.StatusOK && proto.Unmarshal(body, n) == nil
 		if valid && n.GetMember() == m.ID { // the URL may belong to another member by now
-			return n
+			clockOffset = r.clockOffset(ctx, url, n)
+			for i := range n.GetUnixMs() {
+				n.UnixMs[i] -= clockOffset.Milliseconds()
+			}
+			clusterhealth.Shift(n.GetEvents(), -clockOffset)
+			return n, clockOffset
 		}
 	}
-	return nil
+	return nil, 0
+}
+
+// clockOffset returns how far the clock of the peer that has just sent n is ahead, or 0 if it is
+// close. An old last point is only a reason to ask: the peer's sampling may hang.
+func (r *Recorder) clockOffset(ctx context.Context, url string, n *inspectpb.Numbers) time.Duration {
+	const tolerance = 2 * minLiveInterval
+	times := n.GetUnixMs()
+	if len(times) == 0 || time.Since(time.UnixMilli(times[len(times)-1])).Abs() <= tolerance {
+		return 0
+	}
+	sent := time.Now()
+	peerTime, ok := r.source.PeerTime(ctx, url)
+	offset := peerTime.Sub(sent) - time.Since(sent)/2
+	if !ok || offset.Abs() <= peerTimeout { // the request's latency could explain it
+		return 0
+	}
+	return offset
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/netio/clusterhealth"
@@ -249,24 +250,6 @@ func (d *diagnosis) memberName(id uint64) string {
 	return fmt.Sprintf("Member %x", id)
 }
 
-func (d *diagnosis) checkQuota() {
-	data, quota := d.latest(dataBytes)-float64(d.exemptBytes), d.latest(quotaBytes)
-	switch {
-	case slices.ContainsFunc(d.alarms, func(a *pb.AlarmMember) bool { return a.GetAlarm() == pb.AlarmType_NOSPACE }):
-		advice := "Delete unused keys and compact the history. The alarm then clears automatically."
-		if d.manualDisarm {
-			advice = "Delete unused keys and compact the history, then run `detcdctl alarm disarm`."
-		}
-		d.addUrgent(advice+" If a member is low on memory or disk space, its server log has the "+
-			"details. See docs/maintenance.md#recover-from-nospace.",
-			"NOSPACE alarm: writes that add data are rejected.")
-	case quota > 0 && data > maxQuotaUsage*quota:
-		d.addUrgent("Delete keys, compact the history, or raise --quota-backend-bytes. "+
-			"Defragmentation is not needed.",
-			"The data uses %.0f %% of the quota. At 100 %%, writes that add data are rejected.", 100*data/quota)
-	}
-}
-
 func (d *diagnosis) checkResources() {
 	if used, limit := d.latest(memoryBytes), d.latest(memoryLimit); used > maxMemoryUsage*limit {
 		d.addWarning("At 90 % it rejects very large reads and new watches. Delete keys, compact the "+
@@ -277,7 +260,7 @@ func (d *diagnosis) checkResources() {
 	if free := d.latest(diskFree); free < float64(need) {
 		d.addUrgent("Free up disk space for two snapshots and the WAL. A member with a full disk "+
 			"serves no clients.",
-			"This member has %.0f MiB of free disk space.", free/(1<<20))
+			"This member has %s of free disk space.", humanize.Bytes(uint64(free)))
 	}
 }
 

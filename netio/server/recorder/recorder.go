@@ -6,6 +6,7 @@
 package recorder
 
 import (
+	"context"
 	"math"
 	"net/http"
 	"sync"
@@ -40,6 +41,8 @@ type Source struct {
 	Starting func() bool
 	// PeerRoundTrip sends a request to the member at a peer URL.
 	PeerRoundTrip func(url string, r *http.Request) (*http.Response, error)
+	// PeerTime reads the clock of the member at a peer URL.
+	PeerTime func(ctx context.Context, url string) (_ time.Time, ok bool)
 }
 
 // Recorder records one member's metrics.

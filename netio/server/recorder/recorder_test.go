@@ -124,7 +124,7 @@ func TestProblems(t *testing.T) {
 		{"NOSPACE alarm", true, func(c *diagnosis) { c.alarms = []*pb.AlarmMember{{MemberID: 2, Alarm: pb.AlarmType_NOSPACE}} }},
 		{"uses 88 % of the quota", true, set(dataBytes, 0.88*(2<<30))},
 		{"uses 90 % of its memory", false, func(c *diagnosis) { c.points[0].values[memoryBytes], c.points[0].values[memoryLimit] = 90, 100 }},
-		{"100 MiB of free disk space", true, set(diskFree, 100<<20)},
+		{"105 MB of free disk space", true, set(diskFree, 100<<20)},
 		{"files were deleted or moved", true, func(c *diagnosis) { c.filesMissing = true }},
 		{"Corruption was found", true, func(c *diagnosis) { c.damagedFiles = 1 }},
 		{"cannot write a snapshot", false, func(c *diagnosis) { c.status.SnapshotOverdue = true }},

@@ -1,6 +1,8 @@
 package recorder
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -14,7 +16,7 @@ import (
 // member's response, with Others.
 func (r *Recorder) Verdict(a *inspectpb.ActivityResponse) *inspectpb.Verdict {
 	status := r.source.Driver.Status()
-	problems := allProblems(a)
+	problems := append(allProblems(a), r.clockSkew(a.GetMembers())...)
 	self := clusterhealth.Response{
 		ID: uint64(status.ID), Activity: a,
 		Status: &pb.StatusResponse{Leader: uint64(status.Leader)},
@@ -25,6 +27,22 @@ func (r *Recorder) Verdict(a *inspectpb.ActivityResponse) *inspectpb.Verdict {
 		Summary:  &inspectpb.Problem{Text: v.Text, Advice: v.Advice, Urgent: v.Urgent},
 		Problems: slices.DeleteFunc(problems, v.Covers),
 	}
+}
+
+// clockSkew returns the problem, if any, of the clocks at the last PeerNumbers.
+func (r *Recorder) clockSkew(members []*inspectpb.Peer) []*inspectpb.Problem {
+	offsets := r.peers.clockOffsets.Load()
+	if offsets == nil {
+		return nil
+	}
+	var clocks []clusterhealth.Clock
+	for _, m := range members {
+		if offset, known := (*offsets)[m.GetId()]; known {
+			name := cmp.Or(m.GetName(), fmt.Sprintf("%x", m.GetId()))
+			clocks = append(clocks, clusterhealth.Clock{Member: name, Offset: offset})
+		}
+	}
+	return clusterhealth.ClockSkew(clocks)
 }
 
 // allProblems returns this member's problems, and those that only its peers have found.

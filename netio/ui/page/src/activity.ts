@@ -5,6 +5,7 @@ export interface Busy { name?: string; writes?: string }
 /** A peer, as the responding member sees it. */
 export interface Peer {
   id: string; name?: string; reached?: boolean; match?: string; pending?: boolean;
+  leader?: boolean; learner?: boolean;
   /** "healthy", or the cause of an unhealthy verdict. Absent if unknown. */
   health?: string;
   other_cluster?: boolean;
@@ -49,9 +50,4 @@ export function recordOf(all: Activity | null, id: string, me: string): Recorded
 export function numbers(of: Recorded, name: string): (number | null)[] {
   const values = of.series?.find((s) => s.name === name)?.values ?? [];
   return values.map((v) => (Number.isFinite(Number(v)) ? Number(v) : null));
-}
-
-/** The newest value of a series, or null. */
-export function newest(of: Recorded | null, name: string): number | null {
-  return of ? numbers(of, name).at(-1) ?? null : null;
 }

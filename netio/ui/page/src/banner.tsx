@@ -4,6 +4,7 @@ import { type Activity, type Verdict } from './activity';
 import { asksForLogin, own } from './api';
 import { duration } from './bytes';
 import { members, type Outage, status } from './health';
+import { Linked } from './manual';
 import { useAsked } from './parts';
 
 /** The states of a verdict that explain why a call that needs a quorum gets no response. */
@@ -37,7 +38,8 @@ export function Banner({ outage }: { outage: Outage }) {
     <div class={'banner' + (verdict ? ' bad' : '')} role="alert"
       data-test={verdict ? 'verdict' : undefined} data-state={verdict ? verdict.state : undefined}>
       <p>
-        {verdict ? <><strong>{verdict.summary.text}.</strong> {stale} {verdict.summary.advice}</>
+        {verdict ? <><strong>{verdict.summary.text}.</strong> {stale}
+          {' '}<Linked text={verdict.summary.advice} /></>
           : silent ? <><strong>No response from {who} for {time}.</strong>
             {status.value && ' Showing the last known state.'} Reconnecting automatically.</>
             : <><strong>No response from {who} for {time} to a call that needs its peers.</strong>

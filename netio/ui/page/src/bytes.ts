@@ -70,12 +70,13 @@ export function hexDump(b: Bytes): string {
   return lines.join('\n');
 }
 
-/** Bytes in the units of `detcdctl du` and `top`. */
+/** Bytes as `detcdctl du` and `top` write them: 971 B, 5.1 kB, 12 MB. */
 export function size(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB'];
+  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
   let unit = 0;
-  while (bytes >= 999.5 && unit < units.length - 1) { bytes /= 1000; unit++; }
-  return (unit === 0 || bytes >= 100 ? Math.round(bytes).toString() : bytes.toFixed(1)) + ' ' + units[unit];
+  while (bytes >= 1000 && unit < units.length - 1) { bytes /= 1000; unit++; }
+  const tenths = Math.round(bytes * 10);
+  return `${unit > 0 && tenths < 100 ? (tenths / 10).toFixed(1) : Math.round(bytes)} ${units[unit]}`;
 }
 
 export const count = (n: number | string): string => Number(n).toLocaleString('en');
@@ -97,16 +98,4 @@ export function duration(s: number): string {
   const [[large, name], small] = [units[first], units[first + 1]];
   const rest = small ? Math.floor((s % large) / small[0]) : 0;
   return `${Math.floor(s / large)} ${name}` + (rest ? ` ${rest} ${small[1]}` : '');
-}
-
-/** A rate per second. */
-export function rate(n: number): string {
-  if (n >= 1000) return (n / 1000).toFixed(n < 10000 ? 1 : 0) + 'k/s';
-  return (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + '/s';
-}
-
-/** A latency in milliseconds. */
-export function ms(n: number): string {
-  if (n >= 1000) return (n / 1000).toFixed(1) + ' s';
-  return (n < 10 && n % 1 ? n.toFixed(1) : Math.round(n)) + ' ms';
 }

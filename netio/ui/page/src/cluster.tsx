@@ -1,12 +1,13 @@
 // The cluster view: health, members, events and charts.
-import { type Activity, type Details, newest, type Peer, type Problem } from './activity';
+import { type Activity, type Details, type Peer, type Problem, recordOf } from './activity';
 import { own } from './api';
-import { type Bytes, count, duration, fromBase64, plural, readable, size } from './bytes';
+import { type Bytes, count, fromBase64, plural, readable, size } from './bytes';
 import { Hour, SinceOpened } from './charts';
 import * as health from './health';
-import { type Member, outage, type Status } from './health';
+import { hexID, type Member, outage, type Status } from './health';
 import { Members } from './members';
-import { Bar, Card, KeyLink, Table, Trouble, useAsked } from './parts';
+import { Bar, Card, KeyLink, Omitted, Table, Trouble, useAsked } from './parts';
+import { age, newest, quantities as q, shadowLag } from './quantities';
 import { link } from './state';
 import { Timeline } from './timeline';
 import { Health } from './verdict';
@@ -44,57 +45,93 @@ function problemsOf(status: Status, members: Member[], alarms: Alarm[], peers: P
 }
 
 export function Cluster() {
-  // The calls are independent, so that none waits for a slower one.
   const [status, members] = [health.status.value, health.members.value];
-  const activity = useAsked((stop) => own<Activity>('activity', {}, stop), [null, !outage.value], 2000);
-  // A separate call, as it waits for unresponsive members. News in the first call repeats it early.
-  const news = [activity.data?.problems?.length, activity.data?.members?.map((p) => p.health)];
-  const { data: fetched, error: stale } = useAsked(
-    async (stop) => activity.data && own<Activity>('activity', { others: true, events: true }, stop),
-    [null, !activity.data, news.join(), status?.leader], 5000);
+  // The verdict, the table and the charts come from one response, so that they agree. It waits up
+  // to a second for a member that does not respond.
+  const { data, error } = useAsked(
+    (stop) => own<Activity>('activity', { others: true, events: true }, stop),
+    [status?.header.member_id, !outage.value, status?.leader], 2000);
   if (!status) return <><h1>Cluster</h1><Trouble error={health.refusal.value} /></>;
-  const peers = activity.data?.members ?? [];
-  const told = activity.data?.problems;
-  const isMe = (m: Member) => m.ID === status.header.member_id;
-  const details = (m: Member) =>
-    (isMe(m) ? activity.data : fetched?.others?.find((o) => o.member === m.ID))?.details;
+  // An old response must not pass as current. During an outage the banner says what it is.
+  const activity = error && !outage.value ? null : data;
+  const me = status.header.member_id;
+  const peers = activity?.members ?? [];
+  const leader = peers.length > 0 ? peers.find((p) => p.leader)?.id : status.leader;
+  const told = activity?.problems;
   const problems = [
     ...(told?.length ? told : problemsOf(status, members, alarmsOf(status), peers)),
-    ...members.filter((m) => !isMe(m)).flatMap((m) => certificateProblems(m, details(m))),
+    ...members.filter((m) => m.ID !== me)
+      .flatMap((m) => certificateProblems(m, recordOf(activity, m.ID, me)?.details)),
   ];
-  const quota = Number(status.dbSizeQuota ?? 0);
-  const stored = Number(status.dbSizeInUse ?? 0);
-  const leader = members.find((m) => m.ID === status.leader);
-  const keys = newest(activity.data, 'keys');
-  const unshipped = newest(activity.data, 'unshipped_seconds');
-  const behind = activity.data?.shadow_behind_ms;
+  const behind = activity?.shadow_behind_ms;
   return (
     <>
       <h1>Cluster</h1>
-      <Trouble error={health.refusal.value} />
+      <Trouble error={health.refusal.value ?? (outage.value ? null : error)} />
       {behind != null && <p class="note" data-test="shadow">
-        This is a shadow, at most {duration(Math.ceil(Number(behind) / 1000))} behind its source.
-        It is read-only.
+        This is a shadow, at most {shadowLag(Number(behind))} behind its source. It is read-only.
       </p>}
-      <Health verdict={stale ? undefined : fetched?.verdict} fallback={problems} />
-      <Members status={status} own={activity.data} all={fetched} />
-      {fetched && <Timeline all={fetched} me={status.header.member_id} />}
-      <dl class="tiles">
-        <div><dt>Leader</dt><dd data-test="leader">{leader?.name ?? (Number(status.leader ?? 0) ? 'unknown' : 'none')}</dd><small>term {count(status.raftTerm ?? 0)}</small></div>
-        <div><dt>Revision</dt><dd class="revision">{status.header.revision ?? 0}</dd><small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small></div>
-        <div><dt>Database size</dt><dd>{size(stored)}</dd>{quota > 0 ? <><Bar part={stored / quota} label="Quota usage" /><small>of {size(quota)} quota</small></> : <small>no quota</small>}</div>
-        {!activity.data && <div>
-          <dt>API</dt><dd>{status.version}</dd><small>compatible etcd version</small>
-        </div>}
-        {unshipped !== null && <div>
-          <dt>Continuous backup</dt>
-          <dd>{unshipped < 1 ? 'up to date' : `${duration(unshipped)} behind`}</dd>
-          <small>{unshipped < 1 ? 'all writes uploaded' : 'newer writes not yet uploaded'}</small>
-        </div>}
-      </dl>
-      {activity.data ? <Hour activity={activity.data} fetched={fetched} members={members} me={status.header.member_id} /> : <SinceOpened status={status} />}
-      {activity.data && <Busiest activity={activity.data} />}
+      <Health verdict={error ? undefined : activity?.verdict} fallback={problems} />
+      <Members status={status} activity={activity} leader={leader} />
+      {activity && <Timeline all={activity} me={me} />}
+      <Tiles status={status} activity={activity} leader={leader} />
+      {activity ? <Hour activity={activity} members={members} me={me} />
+        : !data && <SinceOpened status={status} />}
+      {activity && <Busiest activity={activity} />}
     </>
+  );
+}
+
+function Tiles({ status, activity, leader }: {
+  status: Status; activity: Activity | null; leader?: string;
+}) {
+  const name = health.members.value.find((m) => m.ID === leader)?.name;
+  const keys = newest(activity, q.keys);
+  const unshipped = newest(activity, q.unshipped);
+  return (
+    <dl class="tiles">
+      <div>
+        <dt>Leader</dt>
+        <dd data-test="leader">{name ?? (Number(leader ?? 0) ? hexID(leader!) : 'none')}</dd>
+        <small>term {count(status.raftTerm ?? 0)}</small>
+      </div>
+      <div>
+        <dt>Revision</dt><dd class="revision">{status.header.revision ?? 0}</dd>
+        <small>{keys === null ? 'increases with each write' : plural(keys, 'key')}</small>
+      </div>
+      <DataTile status={status} activity={activity} />
+      {!activity && <div>
+        <dt>API</dt><dd>{status.version}</dd><small>compatible etcd version</small>
+      </div>}
+      {unshipped !== null && <div>
+        <dt>{q.unshipped.name}</dt><dd>{age(unshipped)}</dd>
+        <small>age of the oldest write that is not backed up</small>
+      </div>}
+    </dl>
+  );
+}
+
+/** Any member can raise NOSPACE, so the lowest quota counts. */
+function DataTile({ status, activity }: { status: Status; activity: Activity | null }) {
+  const me = status.header.member_id;
+  const used = Number(status.dbSizeInUse ?? 0);
+  const quotas = health.members.value
+    .map((m) => ({ name: m.name, bytes: newest(recordOf(activity, m.ID, me), q.quota) }))
+    .filter((m) => m.bytes !== null).map((m) => ({ ...m, bytes: m.bytes! > 0 ? m.bytes! : Infinity }));
+  const quota = quotas.length > 0 ? Math.min(...quotas.map((m) => m.bytes))
+    : Number(status.dbSizeQuota ?? 0);
+  const lowest = quotas.filter((m) => m.bytes === quota).map((m) => m.name);
+  return (
+    <div data-test="data">
+      <dt>{q.data.name}</dt><dd>{size(newest(activity, q.data) ?? used)}</dd>
+      {quota > 0 && quota < Infinity ? <>
+        <Bar part={used / quota} label="Quota usage" />
+        <small>
+          of {size(quota)} quota
+          {lowest.length < quotas.length && ` on ${lowest.join(', ')}; the others have more`}
+        </small>
+      </> : <small>no quota</small>}
+    </div>
   );
 }
 
@@ -105,23 +142,26 @@ function certificateProblems(member: Member, details?: Details): Problem[] {
 }
 
 function Written({ name }: { name: Bytes }) {
-  if (name === '') return <span class="dim">other keys</span>;
+  if (name === '') return <span class="dim">(all others)</span>;
   return name.endsWith('/') ? <a class="key" href={link('keys', { in: name })}>{readable(name)}</a> : <KeyLink name={name} />;
 }
 
 function Busiest({ activity }: { activity: Activity }) {
-  const { prefixes = [], users = [] } = activity;
-  if (prefixes.length + users.length === 0) return null;
+  const lists = [
+    { by: 'key', head: 'Key or prefix', rows: activity.prefixes,
+      cell: (name: Bytes) => <Written name={name} /> },
+    { by: 'client', head: 'User or address', rows: activity.users, cell: readable },
+  ].filter((list) => list.rows?.length);
+  if (lists.length === 0) return null;
   return (
-    <div class="columns">
-      {prefixes.length > 0 && <Card title="Top prefixes by writes">
-        <Table label="Top prefixes by writes" rows={prefixes} id={(b) => b.name ?? ''} columns={[
-          { head: 'Prefix', cell: (b) => <Written name={fromBase64(b.name)} /> }, { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) }]} />
-      </Card>}
-      {users.length > 0 && <Card title="Top users by writes">
-        <Table label="Top users by writes" rows={users} id={(b) => b.name ?? ''} columns={[
-          { head: 'User', cell: (b) => readable(fromBase64(b.name)) || '(anonymous)' }, { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) }]} />
-      </Card>}
+    <div class="columns">{lists.map(({ by, head, rows, cell }) => (
+      <Card key={by} title={'Recent writes by ' + by}>
+        <Table label={'Recent writes by ' + by} rows={rows!} id={(b) => b.name ?? ''} columns={[
+          { head, cell: (b) => cell(fromBase64(b.name)) },
+          { head: 'Writes', number: true, cell: (b) => count(b.writes ?? 0) },
+        ]} />
+        <Omitted>Only the busiest of the last 5 minutes. Large counts are estimates.</Omitted>
+      </Card>))}
     </div>
   );
 }

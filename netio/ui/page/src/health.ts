@@ -5,14 +5,18 @@
 // no quorum loss: only the member's verdict says that. Views use serializable reads, and make all
 // other calls through withMajority.
 import { effect, signal } from '@preact/signals';
-import { asksForLogin, call, Failure, type Header } from './api';
+import { type Activity } from './activity';
+import { asksForLogin, call, Failure, type Header, own } from './api';
 
 export interface Member {
   ID: string; name?: string; peerURLs?: string[]; clientURLs?: string[]; isLearner?: boolean;
 }
+/** A member's ID as the logs and detcdctl write it. */
+export const hexID = (id: string): string => BigInt(id).toString(16);
 export interface Status {
   header: Header; version?: string; dbSizeInUse?: string; dbSizeQuota?: string; leader?: string;
   raftIndex?: string; raftAppliedIndex?: string; raftTerm?: string; errors?: string[];
+  isLearner?: boolean;
 }
 /** silent: the member does not respond. alone: it does, except to calls that need a quorum. */
 export interface Outage { kind: 'silent' | 'alone'; since: number }
@@ -98,16 +102,26 @@ async function askMajority(stop: AbortSignal): Promise<boolean> {
     await listMembers(true, stop);
   } catch (e) {
     if (!(e instanceof Failure) || e.unreached || e.status >= 500) return false;
-    // A permission error comes after the quorum has responded. A learner rejects immediately.
-    if (/learner/.test(e.message) && status.value && !status.value.leader) return false;
+    // A permission error comes after the quorum has responded.
   }
+  // A learner has no call that needs a quorum.
+  if (status.value?.isLearner && !status.value.leader) return false;
   confirmed.value = true;
   return true;
 }
 
 async function listMembers(linearizable: boolean, stop: AbortSignal) {
-  const list = await call<{ members?: Member[] }>('cluster/member/list', { linearizable }, stop);
-  members.value = (list.members ?? []).sort((a, b) => ((a.name ?? '') < (b.name ?? '') ? -1 : 1));
+  const list = status.value?.isLearner ? await learnersList(status.value, stop)
+    : (await call<{ members?: Member[] }>('cluster/member/list', { linearizable }, stop)).members;
+  members.value = (list ?? []).sort((a, b) => ((a.name ?? '') < (b.name ?? '') ? -1 : 1));
+}
+
+/** A learner rejects the member list. Its activity has the members too, without their URLs. */
+async function learnersList(self: Status, stop: AbortSignal): Promise<Member[]> {
+  const activity = await own<Activity>('activity', { seconds: 1 }, stop);
+  const id = self.header.member_id;
+  const peers = activity?.members ?? [{ id, name: hexID(id), learner: true }]; // etcd
+  return peers.map((p) => ({ ID: p.id, name: p.name, isLearner: p.learner }));
 }
 
 /** Starts the probes, which run until the tab closes. */

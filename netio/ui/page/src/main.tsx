@@ -14,6 +14,7 @@ import { explain, said } from './parts';
 import { Space } from './space';
 import { link, place, writable } from './state';
 import './style.css';
+import './cluster.css';
 
 const views = { cluster: { name: 'Cluster', show: Cluster }, keys: { name: 'Keys', show: Keys }, space: { name: 'Storage', show: Space },
   leases: { name: 'Leases and locks', show: Leases }, access: { name: 'Users', show: Access }, changes: { name: 'Changes', show: Changes } };

@@ -1,51 +1,67 @@
 // The table of members, and the details of one.
-import { useState } from 'preact/hooks';
-import { type Activity, type Details, newest, type Peer, recordOf } from './activity';
-import { count, ms, rate, size } from './bytes';
-import { type Member, members, outage, type Status } from './health';
-import { Card, type Column, Command, Table } from './parts';
+import { type ComponentChildren } from 'preact';
+import { type Activity, type Details, type Peer, recordOf } from './activity';
+import { choose, chosen } from './clusterplace';
+import { hexID, type Member, members, outage, type Status } from './health';
+import { Card, type Column, Command, Omitted, Table } from './parts';
+import { amount, newest, quantities as q, type Quantity } from './quantities';
 
-/** own is the serving member's latest response. all is an older one, with its peers' metrics. */
-export function Members({ status, own, all }: {
-  status: Status; own: Activity | null; all: Activity | null;
-}) {
-  const [chosen, choose] = useState('');
-  const me = status.header.member_id;
-  const record = (id: string) => recordOf(id === me ? own : all, id, me);
-  const peer = (m: Member) => own?.members?.find((p) => p.id === m.ID);
-  // Only the leader knows how far each member is.
-  const matches = record(status.leader ?? '')?.members?.filter((p) => p.match) ?? [];
-  const lag = (m: Member) => {
-    const match = matches.find((p) => p.id === m.ID)?.match;
-    return match ? Math.max(...matches.map((p) => Number(p.match))) - Number(match) : null;
-  };
-  const figure = (head: string, of: (m: Member) => number | null, show: (n: number) => string) => ({
+/** A narrow screen has no table header, so each cell has its column's name. */
+const labelled = (head: string, content: ComponentChildren) =>
+  <><span class="label">{head}</span>{content}</>;
+
+function figure(head: string, of: (m: Member) => number | null, show: (n: number) => string) {
+  return {
     head, number: true, by: (m: Member) => of(m) ?? -1,
-    cell: (m: Member) => (of(m) === null ? <span class="dim">-</span> : show(of(m)!)),
-  });
-  const series = (name: string) => (m: Member) => newest(record(m.ID), name);
+    cell: (m: Member) => labelled(head, of(m) === null ? <span class="dim">-</span> : show(of(m)!)),
+  };
+}
+
+/**
+ * How many committed entries a member lacks, by the peers of the leader, which alone tracks that.
+ * Entries that no quorum has yet are in flight, and no lag.
+ */
+function lacking(id: string, peers: Peer[]): number | null {
+  const matches = peers.filter((p) => !p.learner && !p.pending).map((p) => Number(p.match ?? 0));
+  const committed = matches.sort((a, b) => b - a)[Math.floor(matches.length / 2)];
+  const match = peers.find((p) => p.id === id)?.match;
+  return match ? Math.max(0, committed - Number(match)) : null;
+}
+
+/** activity is the serving member's response, from which the verdict comes too. */
+export function Members({ status, activity, leader }: {
+  status: Status; activity: Activity | null; leader?: string;
+}) {
+  const me = status.header.member_id;
+  const record = (id: string) => recordOf(activity, id, me);
+  const peer = (m: Member) => activity?.members?.find((p) => p.id === m.ID);
+  const behind = (m: Member) => {
+    const entries = lacking(m.ID, record(leader ?? '')?.members ?? []);
+    return entries === null ? null : entries + (newest(record(m.ID), q.backlog) ?? 0);
+  };
+  const column = (of: Quantity) => figure(of.name, (m) => newest(record(m.ID), of), of.show);
+  const shown = members.value.find((m) => hexID(m.ID) === chosen('details'));
   const columns: Column<Member>[] = [
-    { head: 'Name', by: (m) => m.name ?? '', cell: (m) => <>
-      <button type="button" class="quiet" aria-expanded={m.ID === chosen}
-        onClick={() => choose(m.ID === chosen ? '' : m.ID)}>{m.name || '(not started)'}</button>
-      {m.ID === me && <span class="dim serving"> (this member)</span>}
+    { head: 'Member', by: (m) => m.name ?? '', cell: (m) => <>
+      <button type="button" class="quiet" aria-expanded={m === shown}
+        onClick={() => choose('details', m === shown ? '' : hexID(m.ID))}>
+        {m.name || '(not started)'}
+      </button>
+      {m.ID === me && <> <span class="dim serving">(this member)</span></>}
     </> },
-    { head: 'Role', cell: (m) => <Role member={m} leader={status.leader} peer={peer(m)} /> },
-    { head: 'Status', cell: (m) => <Condition peer={peer(m)} isMe={m.ID === me}
-      health={record(m.ID)?.health} /> },
-    figure('Lag (entries)', lag, count),
-    figure('Puts', series('puts'), rate),
-    figure('Reads', series('ranges'), rate),
-    figure('fsync p99', series('sync_p99_ms'), ms),
-    figure('Memory', series('resident_bytes'), size),
-    figure('Free disk', series('disk_free_bytes'), size),
-    { head: 'Version', cell: (m) => record(m.ID)?.details?.version ?? '-' },
+    { head: 'Role', cell: (m) => <Role member={m} leader={leader} peer={peer(m)} /> },
+    { head: 'Status', cell: (m) => <Condition id={m.ID} me={me} activity={activity} /> },
+    ...[q.writes, q.reads, q.p99, q.sync, q.memory, q.free].map(column),
+    figure('Behind', behind, amount),
+    { head: 'Version', cell: (m) => labelled('Version', record(m.ID)?.details?.version ?? '-') },
   ];
-  const shown = members.value.find((m) => m.ID === chosen);
   return (
     <Card title="Members" kind="members" wide>
       <Table label="Members" rows={members.value} id={(m) => m.ID} columns={columns} />
       {shown && <Facts member={shown} details={record(shown.ID)?.details} />}
+      {status.isLearner && <Omitted>
+        This member is a learner, which does not list {activity ? "the members' URLs" : 'its peers'}.
+      </Omitted>}
     </Card>
   );
 }
@@ -54,9 +70,9 @@ function Facts({ member, details }: { member: Member; details?: Details }) {
   return (
     <section aria-label={'Details of ' + (member.name ?? 'a new member')}>
       <dl class="facts">
-        <div><dt>ID</dt><dd><code>{BigInt(member.ID).toString(16)}</code></dd></div>
+        <div><dt>ID</dt><dd><code>{hexID(member.ID)}</code></dd></div>
         <div><dt>Client URLs</dt><dd><code>{member.clientURLs?.join(' ') ?? '-'}</code></dd></div>
-        <div><dt>Peer URLs</dt><dd><code>{member.peerURLs?.join(' ')}</code></dd></div>
+        <div><dt>Peer URLs</dt><dd><code>{member.peerURLs?.join(' ') ?? '-'}</code></dd></div>
         <div><dt>Data format</dt><dd>{details?.format ?? '-'}</dd></div>
         <div><dt>TLS expiry</dt><dd><Expiry details={details} /></dd></div>
       </dl>
@@ -81,13 +97,21 @@ function Role({ member, leader, peer }: { member: Member; leader?: string; peer?
   return <span class="badge">{role}</span>;
 }
 
-/** peer is the serving member's view of a member, and health is that member's own. */
-function Condition({ peer, health, isMe }: { peer?: Peer; health?: string; isMe: boolean }) {
+/** A member's condition by all that the verdict uses: its own report, and those of its peers. */
+function Condition({ id, me, activity }: { id: string; me: string; activity: Activity | null }) {
+  const peer = activity?.members?.find((p) => p.id === id);
   if (!peer || outage.value?.kind === 'silent') return <span class="dim">unknown</span>;
   if (peer.other_cluster) return <span class="badge bad">different cluster</span>;
   if (!peer.reached) return <span class="badge bad">unreachable</span>;
-  const cause = peer.health ?? health;
-  if (cause && cause !== 'healthy') return <span class="badge bad">unhealthy ({cause})</span>;
-  if (outage.value) return <span class="dim">{isMe ? 'may be behind' : 'recently connected'}</span>;
-  return <>{cause ?? 'connected'}</>;
+  const views = (activity?.others ?? []).map((o) => (
+    { from: o.member, peer: o.members?.find((p) => p.id === id) }));
+  const own = id === me ? peer.health : recordOf(activity, id, me)?.health;
+  const cause = [own, peer.health, ...views.map((v) => v.peer?.health)]
+    .find((health) => health && health !== 'healthy');
+  if (cause) return <span class="badge bad">unhealthy ({cause})</span>;
+  const cutOff = views.filter((v) => v.peer && !v.peer.reached)
+    .map((v) => activity?.members?.find((p) => p.id === v.from)?.name || hexID(v.from));
+  if (cutOff.length > 0) return <span class="badge bad">unreachable from {cutOff.join(', ')}</span>;
+  if (outage.value) return <span class="dim">{id === me ? 'may be behind' : 'recently connected'}</span>;
+  return <>{own ?? 'connected'}</>;
 }

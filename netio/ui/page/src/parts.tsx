@@ -49,6 +49,7 @@ export function explain(e: Error): string {
   if (/database space exceeded/.test(e.message)) return 'Write rejected: database space exceeded. Delete keys and compact, or raise the storage quota.';
   if (/required revision has been compacted/.test(e.message)) return 'This revision has been compacted.';
   if (/CommonName of client/.test(e.message)) return 'The JSON gateway does not support client certificate authentication. Use `detcdctl ui` instead.';
+  if (/not supported for learner/.test(e.message)) return 'This member is a learner, which serves only its status and local reads. Use a voting member.';
   if (e.unreached) return 'The member is unreachable.';
   if (/no leader/.test(e.message)) return 'The cluster has no leader.';
   if (/request timed out/.test(e.message)) return 'The request timed out waiting for quorum.';

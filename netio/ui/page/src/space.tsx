@@ -2,9 +2,9 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { hierarchy, treemap, treemapSquarify } from 'd3-hierarchy';
 import { own } from './api';
-import { type Bytes, count, duration, fromBase64, operands, readable, size } from './bytes';
-import { Card, Command, KeyLink, Table, Trouble, useAsked } from './parts';
-import { link, place } from './state';
+import { type Bytes, count, duration, fromBase64, operands, plural, readable, size } from './bytes';
+import { Card, Command, KeyLink, Omitted, Table, Trouble, useAsked } from './parts';
+import { go, link, place } from './state';
 
 interface Amount { keys?: string; live_bytes?: string; history_bytes?: string; recent_writes?: string }
 interface Usage {
@@ -18,14 +18,16 @@ const part = (prefix: Bytes, a: Amount = {}): Part => ({
 });
 const all = (p: Part) => p.live + p.history;
 
+const maxParts = 200;
+
 /** Measures a prefix, and descends while it has only one folder. */
 async function measure(prefix: Bytes, stop: AbortSignal): Promise<[Bytes, Usage] | null> {
   for (let depth = 0; ; depth++) {
-    const usage = await own<Usage>('usage', { prefix: btoa(prefix), parts: 200 }, stop);
+    const usage = await own<Usage>('usage', { prefix: btoa(prefix), parts: maxParts }, stop);
     if (!usage) return null;
     // A leading slash is not a folder: its contents appear beside the other parts.
     const slash = prefix === '' && usage.parts?.find((p) => fromBase64(p.prefix) === '/');
-    const inner = slash && await own<Usage>('usage', { prefix: btoa('/'), parts: 200 }, stop);
+    const inner = slash && await own<Usage>('usage', { prefix: btoa('/'), parts: maxParts }, stop);
     if (inner) {
       usage.parts = [...usage.parts!.filter((p) => p !== slash), ...inner.parts ?? []];
       usage.parts_in_all = String(Number(usage.parts_in_all) - 1 + Number(inner.parts_in_all ?? 0));
@@ -42,12 +44,13 @@ export function Space() {
   const asked = place.value.at.in ?? '';
   const { data: found, error, again } = useAsked((stop) => measure(asked, stop), [asked]);
   const [prefix, data] = found ?? [asked, null];
-  const [unfolded, unfold] = useState<Bytes | null>(null);
+  const showAll = () => go(link('space', { in: asked, parts: 'all' }));
   if (!data) return <><h1>Storage</h1><Trouble error={error} />{!error && <p class="dim">Loading…</p>}</>;
   const total = part(prefix, data.total);
-  const parts = (data.parts ?? []).map((p) => part(fromBase64(p.prefix), p.amount)).sort((a, b) => all(b) - all(a));
+  const parts = (data.parts ?? []).map((p) => part(fromBase64(p.prefix), p.amount)).sort((a, b) => all(b) - all(a))
+    .slice(0, maxParts); // beyond that, two merged lists may lack larger parts
   const inAll = Number(data.parts_in_all ?? parts.length);
-  const listed = unfolded === prefix ? parts : parts.slice(0, listedAtFirst);
+  const listed = place.value.at.parts === 'all' ? parts : parts.slice(0, listedAtFirst);
   const shown = listed.reduce((sum, p) => sum + all(p), 0);
   const recent = Number(data.recent_seconds ?? 0);
   return (
@@ -64,20 +67,24 @@ export function Space() {
         <Card title="By prefix">
           <Table label="By prefix" rows={listed} id={(p) => p.prefix} columns={[
             { head: 'Prefix', by: (p) => p.prefix, cell: (p) => <Deeper part={p} within={prefix} /> },
-            { head: 'Keys', number: true, by: (p) => p.keys, cell: (p) => count(p.keys) },
-            { head: 'Live', number: true, by: (p) => p.live, cell: (p) => size(p.live) },
+            { head: 'Bytes', number: true, by: all, cell: (p) => size(all(p)) },
             { head: 'History', number: true, by: (p) => p.history, cell: (p) => size(p.history) },
+            { head: 'Keys', number: true, by: (p) => p.keys, cell: (p) => count(p.keys) },
             { head: recent ? `Writes in ${duration(recent)}` : 'Writes', number: true, by: (p) => p.writes, cell: (p) => count(p.writes) },
           ]} />
-          {inAll > listed.length && <p class="dim">
-            Showing the largest {count(listed.length)} of {count(inAll)}.
-            {listed.length < parts.length &&
-              <button type="button" class="quiet" onClick={() => unfold(prefix)}>Show more</button>}
-          </p>}
+          <p data-test="total">
+            Total: {size(all(total))}, of which {size(total.history)} history, in
+            {' '}{plural(total.keys, 'key')}, with {plural(total.writes, 'write')}.
+          </p>
+          <Omitted shown={listed.length} of={inAll} what="prefixes and keys"
+            more={listed.length < parts.length ? showAll : undefined}>
+            The others are smaller.
+          </Omitted>
         </Card>
         <Card title="Largest keys">
           <Table label="Largest keys" rows={data.largest ?? []} id={(k) => k.key ?? ''} columns={[
             { head: 'Key', cell: (k) => <KeyLink name={fromBase64(k.key)} /> }, { head: 'Size with history', number: true, cell: (k) => size(Number(k.bytes ?? 0)) }]} />
+          <Omitted shown={data.largest?.length} of={total.keys} what="keys" />
         </Card>
       </div>
     </>

@@ -1,6 +1,7 @@
 // The cluster's verdict and problems. The serving member judges; the page only displays.
 import { type Problem, type Verdict } from './activity';
 import { confirmed, members, outage } from './health';
+import { Linked } from './manual';
 
 const unchecked: Verdict = {
   state: 'unchecked',
@@ -28,11 +29,11 @@ export function Health({ verdict, fallback }: { verdict?: Verdict; fallback: Pro
     <div class={'note verdict ' + style} role="status"
       data-test={summed ? 'verdict' : undefined} data-state={state}>
       {summed && <p>
-        <strong>{summary.text}.</strong> {summary.advice}
+        <strong>{summary.text}.</strong> <Linked text={summary.advice} />
         {single && 'A single member has no fault tolerance.'}
       </p>}
       {list.length > 0 && <ul aria-label="Problems">
-        {list.map((p) => <li key={p.text}><b>{p.text}</b> {p.advice}</li>)}
+        {list.map((p) => <li key={p.text}><b>{p.text}</b> <Linked text={p.advice} /></li>)}
       </ul>}
     </div>
   );

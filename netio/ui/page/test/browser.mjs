@@ -531,11 +531,11 @@ const steps = {
     const page = await openForChanges();
     const table = page.getByRole('region', { name: 'Members' }).getByRole('table');
     for (const [order, first] of [['ascending', 'm0'], ['descending', 'm2']]) {
-      await table.getByRole('button', { name: 'Name' }).click();
-      await shows(table.locator(`[aria-sort=${order}]`), 'Name');
+      await table.getByRole('button', { name: 'Member' }).click();
+      await shows(table.locator(`[aria-sort=${order}]`), 'Member');
       await shows(table.locator('tbody tr').first(), first);
     }
-    await table.getByRole('button', { name: 'Name' }).click();
+    await table.getByRole('button', { name: 'Member' }).click();
     await table.locator('[aria-sort]').waitFor({ state: 'detached' });
     await page.context().close();
   },

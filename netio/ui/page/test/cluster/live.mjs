@@ -1,0 +1,145 @@
+// Steps in which real members go through an incident.
+import assert from 'node:assert/strict';
+import { activityAt, ask, button, chart, events, open, shows, table } from './page.mjs';
+
+const verdict = (page) => page.locator('[data-test=verdict]');
+const list = (page) => page.locator('.events');
+const allEvents = '#/cluster?events=all';
+
+/** Waits until the page has a current value of memory for each of the members. */
+async function showsMetrics(page, ...names) {
+  for (const name of names) {
+    await shows(chart(page, 'Memory').locator('.legend li'), new RegExp(`^${name} [\\d.]+ MB$`));
+  }
+}
+
+/** The newest election has these members on the page, and in `detcdctl events`. */
+async function checkElection(page, through, members) {
+  await shows(page.locator('.events li').filter({ hasText: 'was elected' }).first().locator('b'),
+    new RegExp(`^${members.join(', ')}$`));
+  const shown = (await events(page)).find((e) => e.text.includes('was elected'));
+  const printed = JSON.parse(await ask('detcdctl', through, 'events', '-w=json')).events
+    .findLast((e) => e.kind === 'leader');
+  assert.deepEqual([printed.members, printed.text], [members, shown.text]);
+}
+
+export const live = {
+  async 'a learner has a working page, and its removal is no problem'() {
+    const name = await ask('add learner', 'm0');
+    const url = await ask('url', name);
+    const learner = await open(url);
+    await shows(verdict(learner), 'Healthy');
+    await showsMetrics(learner, 'm0', 'm1', 'm2', name);
+    const { members } = await activityAt(url);
+    const role = (m) => (m.leader ? 'leader' : m.learner ? 'learner' : 'follower');
+    assert.deepEqual(Object.entries(await table(learner)).map(([n, row]) => [n, row.Role]).sort(),
+      members.map((m) => [m.name, role(m)]).sort());
+    assert.equal(await learner.locator('[data-test=leader]').innerText(),
+      members.find((m) => m.leader).name);
+    await learner.close();
+
+    const page = await open(await ask('url', 'm0') + allEvents);
+    await shows(verdict(page), 'Healthy');
+    await ask('remove', name);
+    await shows(list(page), name + ' was removed');
+    await button(page, name).first().waitFor({ state: 'detached' });
+    const id = BigInt(members.find((m) => m.learner).id).toString(16);
+    const shown = await events(page);
+    const printed = await ask('detcdctl', 'm1', 'events');
+    assert.ok(!JSON.stringify(shown).includes(id) && !printed.includes(id), printed);
+    assert.match(printed, new RegExp(name + ' was removed'));
+    const removed = shown.find((e) => e.text.endsWith('was removed'));
+    assert.deepEqual(shown.filter((e) => e.problem && e.text.includes(name) &&
+      Date.parse(e.time) >= Date.parse(removed.time) - 1000), []);
+  },
+
+  async 'a restarted leader has not seen the election, and has one verdict'() {
+    await ask('lead', 'm1');
+    const page = await open(await ask('url', 'm0') + allEvents);
+    await shows(verdict(page), 'Healthy: m1');
+    await page.evaluate(() => {
+      window.contradictions = [];
+      new MutationObserver(() => {
+        const said = document.querySelector('[data-test=verdict]')?.innerText ?? '';
+        const row = document.querySelector('.members tbody tr:nth-child(2)').innerText;
+        if (/m1 is (unreachable|down)/.test(said) && /\shealthy/.test(row) ||
+          said.startsWith('Healthy') && /unreachable|unhealthy/.test(row)) {
+          window.contradictions.push(said + row);
+        }
+      }).observe(document.body, { subtree: true, childList: true, characterData: true });
+    });
+    await ask('kill', 'm1');
+    await shows(verdict(page), 'Degraded: m1');
+    await shows(list(page), /elected .*: m1 (exited|was silent)/);
+    await ask('start', 'm1');
+    await shows(verdict(page), 'Healthy');
+    assert.deepEqual(await page.evaluate(() => window.contradictions), []);
+    const elected = (await events(page)).find((e) => /: m1 (exited|was silent)/.test(e.text));
+    assert.equal(elected.members, 'm0, m2');
+    assert.match(await ask('detcdctl', 'm1', 'events'), /m0,m2 +! .*: m1 (exited|was silent)/);
+  },
+
+  async 'NOSPACE names the quota, after a restart and beside a larger one'() {
+    const cause = 'the data has reached the quota of 2.0 MB';
+    await ask('fill', 'm2');
+    await ask('kill', 'm2');
+    await ask('start', 'm2');
+    const restarted = await open(await ask('url', 'm2') + allEvents);
+    await shows(verdict(restarted), 'NOSPACE alarm: ' + cause);
+    await shows(list(restarted), 'when this member started: ' + cause);
+    const top = await ask('detcdctl', 'm2', 'top');
+    assert.ok(top.includes(cause), top);
+    await restarted.close();
+
+    await ask('kill', 'm0');
+    await ask('start', 'm0', '--quota-backend-bytes=20000000');
+    const page = await open(await ask('url', 'm0'));
+    await shows(verdict(page), 'm2 reports: NOSPACE alarm: ' + cause);
+    const tile = page.locator('[data-test=data]');
+    await shows(tile, 'of 2.0 MB quota on m1, m2');
+    assert.ok(top.includes(`  ${await tile.locator('dd').innerText()}  `), top);
+  },
+};
+
+export const skewed = {
+  async 'skewed clocks move no event and no line'() {
+    const url = await ask('url', 'm0');
+    const page = await open(url + allEvents,
+      { prepare: (p) => p.clock.setSystemTime(Date.now() - 3 * 86_400_000) });
+    await shows(verdict(page), /Clock skew: m2 is (1h0m|59m)\d+s ahead of m[01]/);
+    await showsMetrics(page, 'm0', 'm1', 'm2');
+    const { members } = await activityAt(url);
+    await ask('lead', members.find((m) => !m.leader).name);
+    await shows(list(page), 'as a client requested');
+    await checkElection(page, 'm0', ['m0', 'm1', 'm2']);
+    const times = (await events(page)).map((e) => Date.parse(e.time));
+    assert.ok(times.every((t) => Math.abs(t - Date.now()) < 30 * 60_000), `${times}`);
+    // By the browser's clock, no event is of today.
+    assert.match(await list(page).locator('time').first().innerText(), /^\d{4}-\d\d-\d\d \d\d:/);
+  },
+};
+
+export const mixed = {
+  async 'the page works with members of the previous release'() {
+    const url = await ask('url', 'm0');
+    const pages = [await open(url + allEvents), await open(await ask('detcdctl ui', 'm1'))];
+    for (const leader of ['m2', 'm1']) await ask('lead', leader);
+    for (const page of pages) {
+      await shows(verdict(page), 'Healthy: m1');
+      await showsMetrics(page, 'm0', 'm1', 'm2');
+      await shows(page.locator('.events li').first(), 'm1 was elected');
+      await checkElection(page, 'm1', ['m0', 'm1', 'm2']);
+      const { details, others } = await activityAt(url);
+      const rows = Object.values(await table(page));
+      assert.deepEqual(rows.map((row) => row.Version).sort(),
+        [details, ...others.map((o) => o.details)].map((d) => d.version).sort());
+      assert.deepEqual(rows.filter((row) => row.Memory === '-' || row.Behind === '-'), []);
+    }
+    const name = await ask('add learner', 'm0');
+    await shows(verdict(pages[0]), 'Healthy');
+    await showsMetrics(pages[0], name);
+    await ask('remove', name);
+    await shows(pages[0].locator('.events li').filter({ hasText: name + ' was removed' }),
+      'm0, m1, m2');
+  },
+};

@@ -12,6 +12,7 @@ import (
 	"github.com/detcd/detcd/sim/plan"
 	"github.com/detcd/detcd/sim/scenario"
 	"github.com/detcd/detcd/sim/scenario/migration"
+	"github.com/detcd/detcd/sim/scenario/recoveries"
 	"github.com/detcd/detcd/sim/scenario/rehearsal"
 	"github.com/detcd/detcd/sim/setup"
 )
@@ -116,13 +117,17 @@ var bucketDamage = []Part{weightedPart(1, "clone", FaultPart, scenario.Clones),
 var rehearsals = []Part{{Name: string(skips.Rehearsal), Kind: CheckPart, Later: true,
 	do: func(r *run) { rehearsal.Play(r.Checks) }}}
 
+// recoveryDrills run --recover, on a cluster of their own.
+var recoveryDrills = []Part{{Name: string(skips.RecoveryDrill), Kind: CheckPart, Later: true,
+	do: func(r *run) { recoveries.Play(r.Checks) }}}
+
 // lastParts end the focused runs of each kind.
 var lastParts = map[string][]Part{
 	setup.KindBackup:     bucketDamage,
 	setup.KindCatchUp:    catchUpEnding,
 	setup.KindClients:    clientsEnding,
 	setup.KindDisk:       rehearsals,
-	setup.KindMembership: rehearsals,
+	setup.KindMembership: slices.Concat(rehearsals, recoveryDrills),
 }
 
 // scenarios leave a healthy cluster behind. A seed plays one. Those that need a rare setup weigh
@@ -178,7 +183,7 @@ var migrations = []Part{recoveryPart("move", FaultPart, migration.Migrate)}
 var Parts = slices.Concat(bootstrapFaults, actorParts(), livenessPhase,
 	[]Part{recoveryPart(actor.FaultFreeClients, RequestPart, nil)},
 	steadyChecks, restChecks, scenarios, dataChecks, bucketDamage, catchUpEnding, clientsEnding,
-	rehearsals, disasters, migrations)
+	rehearsals, recoveryDrills, disasters, migrations)
 
 // planNames returns the names that plans may use.
 func planNames() (known plan.Names) {

@@ -1,6 +1,7 @@
 package statemachine
 
 import (
+	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -32,6 +33,12 @@ func (m *Machine) RecoverAsNew(members []logentry.MemberInfo, confState []byte) 
 		m.following.enter(logentry.Thawing)
 	}
 	m.SetConfState(confState)
+}
+
+// RaiseFormat raises the format version of a new cluster's state, whose members all read it.
+func (m *Machine) RaiseFormat(to format.Version) {
+	m.setFormat(max(m.format, to))
+	m.changed = true
 }
 
 // Rebase sets the applied index and term, for a state that starts another Raft log.

@@ -117,7 +117,8 @@ func (o options) validateDetcdFlags() error {
 			return fmt.Errorf("--%s has an empty item: fill it in, or remove it", s.name)
 		}
 	}
-	return nil
+	_, err := o.recoverySource().read()
+	return err
 }
 
 // parseFileWithDetcdFlags reads --config-file. As in etcd, the file replaces etcd's flags and

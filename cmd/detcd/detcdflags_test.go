@@ -141,7 +141,7 @@ func with(settings values, name, value string) values {
 func TestOwnSettings_FailClosed(t *testing.T) {
 	rows := ownRows(t)
 	for _, s := range flagTable {
-		if !s.isDetcdSpecific() {
+		if !s.isDetcdSpecific() || strings.HasPrefix(s.name, "recover") { // see recover_test.go
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {

@@ -99,7 +99,7 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	return serve(cfg, server.Options{
 		RepairCommand: repairCommand(program, args, configFile),
 		ReportedFlags: o.reportedFlags(),
-	}, chartEnv, logger)
+	}, o.recoverySource(), chartEnv, logger)
 }
 
 // configFile returns the path of the configuration file, or "". Call it before the file is parsed.

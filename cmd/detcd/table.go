@@ -411,6 +411,13 @@ var flagTable = []spec{
 		help: "If this member's data is corrupt or lost, rejoin under a new member ID and " +
 			"replicate the data from the peers, which must have quorum. The old files are kept. " +
 			"It has no effect on intact data. See docs/disaster-recovery.md."},
+	{group: groupDetcd, name: "recover", kind: kindString, def: "",
+		help: "Form a new cluster after a disaster, once: 'NAME from=survivors', 'NAME from=URL' " +
+			"of a bucket, or 'NAME from=PATH' of a snapshot file. Give all members the same " +
+			"value. The old files are kept. See docs/disaster-recovery.md."},
+	{group: groupDetcd, name: "recover-file", kind: kindString, def: "",
+		help: "File with the value of --recover. It may be missing or empty. A running member " +
+			"follows its changes, and stops serving for a recovery that has not run."},
 
 	{group: groupDeprecated, name: "experimental-initial-corrupt-check", kind: kindBool, def: "false",
 		help: "Alias of --feature-gates=InitialCorruptCheck=true."},

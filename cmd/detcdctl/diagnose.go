@@ -55,7 +55,7 @@ func (a *app) diagnoseEndpoint(endpoint string) (state, advice string) {
 		errors.Is(err, rpctypes.ErrGRPCPermissionDenied)
 	switch {
 	case inspectpb.AwaitingReason(err) != "":
-		return "connected, but not bootstrapped", "It is " + inspectpb.AwaitingReason(err) + "."
+		return "connected, but not started", "It is " + inspectpb.AwaitingReason(err) + "."
 	case errors.Is(err, rpctypes.ErrGRPCNoLeader), errors.Is(err, inspectpb.ErrStarting):
 		return "connected, but no leader", a.adviceFor(rpctypes.ErrNoLeader)
 	case len(status.GetErrors()) > 0:

@@ -40,7 +40,7 @@ Output formats: simple, json.`,
 				histories := []seriesListing{}
 				all := catalogs
 				if src.Series != "" {
-					all = relatedSeries(b, catalogs[0])
+					all = backups.RelatedSeries(b, catalogs[0])
 				}
 				related := newLineage(all)
 				for _, c := range catalogs {

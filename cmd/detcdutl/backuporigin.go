@@ -3,12 +3,10 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/detcd/detcd/cmd/internal/backups"
 	"github.com/detcd/detcd/node/backup/archive"
-	"github.com/detcd/detcd/node/port"
 )
 
 // A marker names a series' predecessor only after a restart. Otherwise this file infers what it can
@@ -161,52 +159,6 @@ func (l *lineage) successors(series string) (successors []*archive.Catalog) {
 		}
 	}
 	return successors
-}
-
-// relatedSeries returns a series and the bucket's others. Credentials may cover only the one, so a
-// failure to list the others is merely reported.
-func relatedSeries(b backups.Bucket, series *archive.Catalog) []*archive.Catalog {
-	all, err := outlineAll(b, *series)
-	if err != nil {
-		fmt.Fprintf(b.Stderr, "Warning: the other backup series cannot be compared: %v\n", err)
-		return []*archive.Catalog{series}
-	}
-	return all
-}
-
-// outlineAll lists all full backups of each series, but only the log after the last. That skips
-// most of a bucket. The log of known is not listed again.
-func outlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, err error) {
-	b = backups.CacheListings(b)
-	names, err := archive.ListSeries(b)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		c := &known
-		if name != known.History {
-			c, err = archive.ListFrom(b, name, math.MaxUint64)
-		}
-		if err == nil {
-			c.FullBackups, err = archive.Alone(name).List(b, archive.FullBackup, 0,
-				func(archive.Object) bool { return true })
-		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, c)
-	}
-	return all, nil
-}
-
-// highestRevision returns the highest revision of any object.
-func (l *lineage) highestRevision() (highest int64) {
-	for _, c := range l.all {
-		for _, o := range slices.Concat(c.FullBackups, c.Logs, c.EtcdSnapshots) {
-			highest = max(highest, o.Revision)
-		}
-	}
-	return highest
 }
 
 // begunAt returns the series of a cluster that began at a start revision, later than the source

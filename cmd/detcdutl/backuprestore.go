@@ -90,14 +90,14 @@ func (r *bucketRestore) run(
 	url string, target offline.RecoveryTarget, p *printer, stderr io.Writer,
 ) error {
 	return r.WithSeries(url, target, stderr, func(b backups.Bucket, series *archive.Catalog) error {
-		r.related = newLineage(relatedSeries(b, series))
+		r.related = newLineage(backups.RelatedSeries(b, series))
 		// The download may be long, so this comes first, with a bump's likely start revision.
 		start := r.revisions.start
 		if r.revisions.bump > 0 {
 			start = backups.NewestPoint(series).Revision + int64(r.revisions.bump)
 		}
 		printWarnings(b.Stderr, r.seriesWarnings(series, start))
-		known := r.related.highestRevision()
+		known := backups.HighestRevision(r.related.all)
 		revisions, err := r.revisions.choose(time.Now(), known, r.restoration.DataDir)
 		if err != nil {
 			return err
@@ -136,7 +136,7 @@ func (r *bucketRestore) restore(b backups.Bucket, series *archive.Catalog,
 		start = result.Revision
 	}
 	warnings := r.seriesWarnings(series, start)
-	known := r.related.highestRevision()
+	known := backups.HighestRevision(r.related.all)
 	if running := r.related.begunAt(r.revisions.start, series.History); running != "" {
 		warnings = append(warnings, fmt.Sprintf("the cluster of series %s has already begun at "+
 			"this revision. That is expected if this member belongs to it. Restore another "+

@@ -42,7 +42,7 @@ func TestCatalogs_ManyPowerLossesTakeFewListings(t *testing.T) {
 	counted := &listCounter{Bucket: b}
 	catalogs, err := backups.AllCatalogs(counted, math.MaxUint64)
 	succeed(t, err)
-	_, err = outlineAll(counted, archive.Catalog{})
+	_, err = backups.OutlineAll(counted, archive.Catalog{})
 	succeed(t, err)
 	if len(catalogs) != losses+1 || counted.lists > 20*losses {
 		t.Errorf("%d series took %d listings", len(catalogs), counted.lists)

@@ -25,7 +25,7 @@ var layers = map[string]string{
 		space watch wire/frame wire/links backup/archive backup/etcddb
 		storage/wal storage/entrytimes
 		core identity storage/snapshot storage/transfer storage/values
-		state retryqueue wire storage/raftlog identity/model
+		recovery state retryqueue wire storage/raftlog identity/model
 		storage
 		backup health integrity lease membership peer quota request shadow
 		.
@@ -47,7 +47,7 @@ var layers = map[string]string{
 		actor
 		fault
 		check/liveness
-		scenario/rehearsal
+		scenario/recoveries scenario/rehearsal
 		scenario
 		scenario/migration
 		report/explain

@@ -54,6 +54,9 @@ func StartWithin(ctx context.Context, c config.Member, options Options) (*Server
 	s.markReady = sync.OnceFunc(func() { close(s.ready) })
 	err := Validate(&c)
 	if err == nil {
+		err = s.recoverIfDue(ctx)
+	}
+	if err == nil {
 		err = s.open(ctx)
 	}
 	if err != nil {

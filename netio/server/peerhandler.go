@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/netio/server/recorder"
 	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/recovery"
 )
 
 // peerHandler serves the HTTP endpoints of etcd's peer URLs, which guides use to test the port. The
@@ -27,6 +28,8 @@ type peerHandler struct {
 	memberList func() []byte
 	// timeSeries returns the member's last hour. Call it only once memberList returns non-nil.
 	timeSeries func() *inspectpb.Numbers
+	// recoveries returns the names of the recoveries that the member's disk remembers.
+	recoveries func() ([]string, error)
 	// hashMu allows one hash at a time, as hashing can occupy a CPU for long.
 	hashMu sync.Mutex
 }
@@ -46,6 +49,12 @@ func (p *peerHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.serveHashKV(w, r)
 	case recorder.Path:
 		p.serveTimeSeries(w, r)
+	case recovery.Path:
+		if done, err := p.recoveries(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		} else {
+			serveReport(w, &recovery.Report{Done: done, Cluster: p.cluster})
+		}
 	case probePath:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_ = json.NewEncoder(w).Encode(struct {

@@ -8,9 +8,11 @@ import (
 	"sync"
 
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/transport"
+	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire/links"
 )
@@ -115,9 +117,12 @@ func (s *instance) openPeers(cluster uint64, log port.Logger) {
 		log.Log(port.Info, "serving peer traffic", "address", listeners[i].Addr().String())
 		listeners[i] = latchedListener{listeners[i], g}
 	}
+	handler := &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList,
+		timeSeries: s.recorder.Numbers,
+		recoveries: func() ([]string, error) { return boot.DoneRecoveries(disk.System, c.DataDir) }}
 	t := transport.New(transport.Config{
 		Self: s.self, Cluster: cluster, URLs: listen.FormatURLs(c.AdvertisePeerURLs), MemberListRequest: s.encodedMemberList,
-		HTTPHandler: &peerHandler{driver: d, cluster: cluster, memberList: s.encodedMemberList, timeSeries: s.recorder.Numbers}, Replace: s.handleReplace,
+		HTTPHandler: handler, Replace: s.handleReplace,
 		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, PeerConnected: d.PeerConnected, Gone: d.Gone,
 		Logger: log, MaxPendingConns: s.descriptors.MaxPendingConns, LocalAddr: localAddr(c, log),
 		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,

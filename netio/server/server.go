@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -217,10 +218,12 @@ func (s *instance) prepareStart(ctx context.Context) {
 			Scratch: func() (port.File, error) { return disk.Scratch(s.config.DataDir) },
 		},
 		OpenDir: func() (*datadir.Dir, error) {
-			dir, err := disk.OpenDir(s.config.DataDir, disk.DirOptions{
-				WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync, ObserveShortage: s.handleFileWait,
-				ObserveWALSync: s.metrics.ObserveWALSync,
-			})
+			options := disk.DirOptions{WALDir: s.config.WALDir, NoSync: s.config.UnsafeNoFsync}
+			if s.metrics != nil { // a recovery has none
+				options.ObserveShortage = s.handleFileWait
+				options.ObserveWALSync = s.metrics.ObserveWALSync
+			}
+			dir, err := disk.OpenDir(s.config.DataDir, options)
 			if err != nil {
 				return nil, err
 			}
@@ -479,16 +482,21 @@ func (s *instance) accept(l *listener) {
 	if l.accepting {
 		return
 	}
+	limited, credentials := s.limitAndSecure(l)
+	s.apiServer.Serve(limited, credentials, l.plain, l.traffic)
+	l.accepting = true
+}
+
+// limitAndSecure returns a listener with its connection limit, and its credentials, if any.
+func (s *instance) limitAndSecure(l *listener) (_ net.Listener, credentials *tls.Credentials) {
 	limit := s.descriptors.Clients
 	if l.traffic == apiserver.Metrics {
 		limit = s.descriptors.Metrics
 	}
-	var credentials *tls.Credentials
 	if l.secure {
 		credentials = s.clientTLS
 	}
-	s.apiServer.Serve(limit.Listener(l.Listener), credentials, l.plain, l.traffic)
-	l.accepting = true
+	return limit.Listener(l.Listener), credentials
 }
 
 // logReady logs that clients are served. The text is etcd's, as programs wait for it. The terminal

@@ -25,6 +25,8 @@ type Options struct {
 	// ReportedFlags are the command line's flags for `detcdctl report`, as --name=value. They must
 	// be safe to share.
 	ReportedFlags []string
+	// Recovery, unless nil, precedes the start. It is here, as only a program can read backups.
+	Recovery *Recovery
 }
 
 // BootFlags returns the settings that determine the member's identity.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -472,15 +471,8 @@ func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 	if err != nil {
 		return err
 	}
-	if err := WriteIdentity(s.FileSystem, staged.Notes, *ident); err != nil {
+	if err := s.stageIdentity(staged, *ident, old); err != nil {
 		return err
-	}
-	// Rewrite CORRUPT, as a truncated one would refuse the new member too.
-	if s.FileSystem.Exists(s.metadataPath(offline.CorruptName)) {
-		text := fmt.Sprintf(corruptText, uint64(old))
-		if err := datadir.WriteNote(s.FileSystem, filepath.Join(staged.Notes, offline.CorruptName), text); err != nil {
-			return err
-		}
 	}
 	kept, err := s.Dir.Exchange(fmt.Sprintf("damaged-%x", uint64(old)))
 	if err != nil {
@@ -495,6 +487,17 @@ func (s *Start) resetDataDir(ident *Identity, old port.MemberID) error {
 		return err
 	}
 	return s.open()
+}
+
+// stageIdentity writes the metadata files of the member that takes the directory over from old.
+func (s *Start) stageIdentity(staged *datadir.Staging, ident Identity, old port.MemberID) error {
+	err := WriteIdentity(s.FileSystem, staged.Notes, ident)
+	if err != nil || !s.FileSystem.Exists(s.metadataPath(offline.CorruptName)) {
+		return err
+	}
+	// Rewrite CORRUPT, as a truncated one would refuse the new member too.
+	return datadir.WriteNote(s.FileSystem, staged.Note(offline.CorruptName),
+		fmt.Sprintf(corruptText, uint64(old)))
 }
 
 // initialPeerURLs returns the other members' peer URLs in --initial-cluster, and this member's.

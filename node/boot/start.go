@@ -132,7 +132,7 @@ func (s *Start) Begin(damage error) (ident Identity, err error) {
 		err = s.openWithoutWAL(err)
 	}
 	if err == nil {
-		err = s.rearmForce()
+		err = cmp.Or(s.rearmForce(), s.enforcePledge())
 	}
 	if err != nil {
 		return ident, err
@@ -276,6 +276,9 @@ func (s *Start) Open(ident Identity, c core.Config, ports node.Ports) (*node.Mem
 	}
 	if err == nil {
 		err = s.clearVerdict() // see enforceVerdict
+	}
+	if err == nil {
+		err = s.Dir.DiscardStaging()
 	}
 	if err != nil {
 		return nil, errors.Join(err, m.CloseFiles())

@@ -22,6 +22,15 @@ func readHistoryID(log, snapshots port.Disk) (id identity.HistoryID, known bool)
 	return record.Genesis.History(), true
 }
 
+// historyID is readHistoryID with the read error. A restored member that has not run has none yet.
+func (d *Data) historyID() (identity.HistoryID, error) {
+	record, err := identity.Read(d.Log, d.Snapshots)
+	if err != nil || !record.Final {
+		return 0, err
+	}
+	return record.Genesis.History(), nil
+}
+
 // refuseOtherHistory returns an error if the WAL belongs to another cluster history. Its terms and
 // indexes are not comparable: even an empty cluster may have later entries.
 func (d *Data) refuseOtherHistory(path string, log port.Disk) error {

@@ -22,6 +22,7 @@ type ReplayedState struct {
 	// State is the view as of DiskContents.Index.
 	State *statemachine.View
 	state *replay
+	terms []wal.LogEnd
 }
 
 // Read replays a member's snapshot and WAL without modifying them. With committedOnly, it applies
@@ -59,8 +60,8 @@ func Read(config core.Config, ports node.Ports, committedOnly bool) (*ReplayedSt
 	if err != nil {
 		return nil, err
 	}
-	return &ReplayedState{DataSummary: r.summary(), state: r.replay, State: r.machine.Publish()},
-		nil
+	return &ReplayedState{DataSummary: r.summary(), state: r.replay, State: r.machine.Publish(),
+		terms: termsOf(r.recovered)}, nil
 }
 
 // Close closes the state's value files.

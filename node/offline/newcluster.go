@@ -44,6 +44,12 @@ func SetInitialState(state *statemachine.Imported, members []core.Peer) {
 // state, and streams its large values to the member's value files. The machine cannot read those
 // values after WriteInitialData returns.
 func WriteInitialData(config core.Config, to node.Ports, build func(store.External) (*statemachine.Machine, error)) (err error) {
+	return writeInitialData(config, to, 0, build)
+}
+
+// writeInitialData is WriteInitialData for a member that starts some terms into its era.
+func writeInitialData(config core.Config, to node.Ports, terms uint64,
+	build func(store.External) (*statemachine.Machine, error)) (err error) {
 	if config, err = config.WithDefaults(); err != nil {
 		return err
 	}
@@ -71,7 +77,7 @@ func WriteInitialData(config core.Config, to node.Ports, build func(store.Extern
 	content := config.Limits.SnapshotOf(view)
 	content.ReferenceFiles = true
 	defer content.Close() // never fails
-	return writeInitialState(config, to, view, content, files, core.FirstTermOf(view), 1)
+	return writeInitialState(config, to, view, content, files, core.FirstTermOf(view)+terms, 1)
 }
 
 // writeInitialState writes a snapshot of view, and a WAL that continues from it with the given term

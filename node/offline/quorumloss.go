@@ -337,6 +337,8 @@ type NewClusterOptions struct {
 	// Keep lists other members, by name or hexadecimal id, that stay in the new cluster as learners
 	// without data.
 	Keep []string
+	// Founding, unless nil, replaces PeerURLs and Keep. The founder keeps its member id.
+	Founding *Founding
 	Revisions
 	// DropLost discards lost values, as statemachine.Machine.DropLostValues describes. Otherwise
 	// they cause a LostError.
@@ -402,10 +404,15 @@ func RecoverAsNew(config core.Config, ports node.Ports, opts NewClusterOptions, 
 // writeNewCluster writes state as a new cluster's initial state. term is the highest that the
 // member has seen, and incarnation is its next one.
 func (r *DataSummary) writeNewCluster(config core.Config, state *replay, term, incarnation uint64, opts NewClusterOptions, to node.Ports) error {
+	if opts.Founding != nil {
+		opts.PeerURLs = opts.Founding.Founder.PeerURLs
+	}
 	members, confState, err := r.newMembership(uint64(config.ID), opts)
 	if err != nil {
 		return err
 	}
+	config.ClusterID = opts.Cluster
+	config.RunID = opts.Cluster + term // the cluster id is the only random input offline
 	machine := state.machine
 	if !opts.chosen() && holdsOlderFormat(machine) {
 		gap := core.ChooseGap(state.ports.Logger, opts.Now, machine.Revision(), opts.KnownRevision)
@@ -421,7 +428,11 @@ func (r *DataSummary) writeNewCluster(config core.Config, state *replay, term, i
 	for i := range members[1:] { // the kept members restart with empty disks
 		members[1+i].Vacant = machine.Format() >= format.Admission
 	}
-	machine.RecoverAsNew(members, core.EncodeConfState(confState))
+	if opts.Founding != nil {
+		opts.Founding.install(machine, &config)
+	} else {
+		machine.RecoverAsNew(members, core.EncodeConfState(confState))
+	}
 	// Bump the revision first, so that lost values in the history that it compacts do not count.
 	machine.SkipRevisions(skip)
 	r.Dropped, err = state.checkOrDropLost(opts.DropLost)
@@ -429,8 +440,6 @@ func (r *DataSummary) writeNewCluster(config core.Config, state *replay, term, i
 		return err
 	}
 	r.Revision = machine.Revision() - skip
-	config.ClusterID = opts.Cluster
-	config.RunID = opts.Cluster + term // the cluster id is the only random input offline
 	if err := state.writeTo(config, to, term+termGap, incarnation); err != nil {
 		return err
 	}

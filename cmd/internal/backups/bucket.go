@@ -32,6 +32,7 @@ type Source struct {
 	Branch       string
 	options      bucket.Options
 	retryTimeout time.Duration
+	ctx          context.Context // cancels all requests, unless it is nil
 }
 
 // AddListFlags adds the flags for listing objects.
@@ -72,14 +73,14 @@ func (s *Source) Open(url string, stderr io.Writer) (_ Bucket, done func(), _ er
 	if err != nil {
 		return Bucket{}, nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(cmp.Or(s.ctx, context.Background()))
+	context.AfterFunc(ctx, func() { _ = raw.Close() }) // it is only read
 	b := Bucket{Stringer: raw, raw: raw, branch: s.Branch, Stderr: &SyncWriter{out: stderr}}
 	b.Bucket = &fetch.Retrier{Bucket: raw, Context: ctx, Timeout: s.retryTimeout,
 		OnRetry: b.Stderr.ReportRetry}
 	return b, func() {
 		b.Stderr.mute()
 		cancel()
-		_ = raw.Close() // it was only read
 	}, nil
 }
 

@@ -19,7 +19,7 @@ const progressInterval = 2 * time.Second
 // object. It is not safe for concurrent use.
 type progressBucket struct {
 	port.Bucket
-	out        io.Writer
+	onReport   func(*progressBucket)
 	current    archive.Object
 	objects    int
 	bytes      int64 // uncompressed
@@ -29,11 +29,20 @@ type progressBucket struct {
 // WithProgress returns a backup series that prefetches and prints its progress, until stop is
 // called.
 func WithProgress(b Bucket, c *archive.Catalog) (_ *offline.BucketReader, stop func()) {
+	return withReports(b, c, func(p *progressBucket) {
+		fmt.Fprintf(b.Stderr, "Reading object %d, %s (%s stored); %s decompressed so far\n",
+			p.objects, p.current.Name(), FormatBytes(p.current.Stored), FormatBytes(p.bytes))
+	})
+}
+
+func withReports(
+	b Bucket, c *archive.Catalog, onReport func(*progressBucket),
+) (_ *offline.BucketReader, stop func()) {
 	prefetcher := fetch.NewPrefetcher(b, c)
-	p := &progressBucket{Bucket: prefetcher, out: b.Stderr}
+	p := &progressBucket{Bucket: prefetcher, onReport: onReport}
 	return &offline.BucketReader{Bucket: p, Direct: b.raw, Catalog: c, Progress: p.startObject,
 		Branch: b.branch,
-		OnSkip: func(bad *offline.ObjectError) { reportSkipped(p.out, bad) }}, prefetcher.Stop
+		OnSkip: func(bad *offline.ObjectError) { reportSkipped(b.Stderr, bad) }}, prefetcher.Stop
 }
 
 // reportSkipped names an object that a restore does without.
@@ -86,8 +95,7 @@ func (p *progressBucket) startObject(o archive.Object) {
 
 func (p *progressBucket) report() {
 	p.lastReport = time.Now()
-	fmt.Fprintf(p.out, "Reading object %d, %s (%s stored); %s decompressed so far\n",
-		p.objects, p.current.Name(), FormatBytes(p.current.Stored), FormatBytes(p.bytes))
+	p.onReport(p)
 }
 
 // Get implements port.Bucket.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/detcd/detcd/node/backup/archive"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
 )
 
 // WhichSeries says how to identify a cluster's series.
@@ -89,4 +91,50 @@ func (b Bucket) restoreFromOlder(series *archive.Catalog, restore func(*archive.
 		return unreachable
 	}
 	return err
+}
+
+// RelatedSeries returns a series and the bucket's others. Credentials may cover only the one, so a
+// failure to list the others is merely reported.
+func RelatedSeries(b Bucket, series *archive.Catalog) []*archive.Catalog {
+	all, err := OutlineAll(b, *series)
+	if err != nil {
+		fmt.Fprintf(b.Stderr, "Warning: the other backup series cannot be compared: %v\n", err)
+		return []*archive.Catalog{series}
+	}
+	return all
+}
+
+// OutlineAll lists all full backups of each series, but only the log after the last. That skips
+// most of a bucket. The log of known is not listed again.
+func OutlineAll(b port.Bucket, known archive.Catalog) (all []*archive.Catalog, err error) {
+	b = CacheListings(b)
+	names, err := archive.ListSeries(b)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		c := &known
+		if name != known.History {
+			c, err = archive.ListFrom(b, name, math.MaxUint64)
+		}
+		if err == nil {
+			c.FullBackups, err = archive.Alone(name).List(b, archive.FullBackup, 0,
+				func(archive.Object) bool { return true })
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+// HighestRevision returns the highest revision of any object.
+func HighestRevision(all []*archive.Catalog) (highest int64) {
+	for _, c := range all {
+		for _, o := range slices.Concat(c.FullBackups, c.Logs, c.EtcdSnapshots) {
+			highest = max(highest, o.Revision)
+		}
+	}
+	return highest
 }

@@ -14,6 +14,7 @@
 //	DIR/FORMAT           a copy: stops older builds, and locates the WAL if member/ is gone
 //	DIR/LOCK             stops a second process if member/ is removed under a running one
 //	DIR/SET-ASIDE        forbids a bootstrap after the data was set aside (setaside.go)
+//	DIR/RECOVERIES       a copy: the recoveries that have run, even if member/ is gone
 //	WALDIR/LOCK          the same lock for --wal-dir
 //	WALDIR/detcd.wal     a guard file against etcd
 //	WALDIR/detcd-*.wal   a guard file against older builds (format.go)
@@ -43,6 +44,10 @@ const (
 	MemberName   = "member"
 	LogName      = "wal"
 	SnapshotName = "snapshot"
+	// RecoveriesName is the metadata file of --recover. RecoveredPrefix and a recovery's name are
+	// the directory of the data that it has replaced.
+	RecoveriesName  = "RECOVERIES"
+	RecoveredPrefix = "before-"
 
 	walInside  = "inside"
 	walOutside = "outside"

@@ -115,7 +115,7 @@ func (fsys files) classifyMemberDir(member string) (contents int, err error) {
 		case name == exchangeName || slices.Contains(legacyMetadataNames, name):
 			return memberDirUsed, nil
 		case name != LockName && name != FormatName && name != snapName && name != StaleName &&
-			!strings.HasSuffix(name, ".tmp"):
+			name != RecoveriesName && !strings.HasSuffix(name, ".tmp"):
 			contents = memberDirForeign
 		}
 	}

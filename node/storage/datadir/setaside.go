@@ -123,7 +123,8 @@ func (s *SetAside) checkNeighbors() error {
 		s.fsys.Exists(filepath.Join(s.dir, SetAsideName)) {
 		return nil
 	}
-	known := []string{setAsidePrefix, "damaged-", "cluster-", etcdBackupName, MemberName, takeoverName}
+	known := []string{setAsidePrefix, "damaged-", "cluster-", etcdBackupName, MemberName, takeoverName,
+		RecoveredPrefix}
 	neighbors := []string{filepath.Join(s.dir, "..")}
 	entries, _ := s.fsys.List(s.dir) // moves reports the error
 	for _, e := range entries {

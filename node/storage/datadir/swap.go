@@ -54,6 +54,9 @@ func (e *exchange) walPaths() (from, to string) {
 // Staging holds the staging directories for the new metadata files, WAL and snapshots.
 type Staging struct{ Notes, Log, Snapshots string }
 
+// Note returns the path of a new metadata file.
+func (s *Staging) Note(name string) string { return filepath.Join(s.Notes, name) }
+
 // Staging returns empty staging directories, and removes the leftovers of an unfinished attempt.
 // hasRun is the value of Dir.HasRun for the new data.
 func (d *Dir) Staging(hasRun bool) (*Staging, error) {
@@ -78,6 +81,19 @@ func (d *Dir) Staging(hasRun bool) (*Staging, error) {
 		return nil, err
 	}
 	return &Staging{Notes: e.path(""), Log: walPath, Snapshots: e.path(SnapshotName)}, nil
+}
+
+// DiscardStaging removes the staged data of an exchange that was given up.
+func (d *Dir) DiscardStaging() error {
+	e := exchange{fsys: d.files, dir: d.path, walDir: d.wanted.WALDir}
+	if !d.files.Exists(e.path("")) {
+		return nil
+	}
+	walPath, _ := e.walPaths()
+	if err := d.files.RemoveAll(walPath); err != nil {
+		return err
+	}
+	return d.files.RemoveAll(e.path(""))
 }
 
 // Exchange replaces the directory's data with the staged data, which must be durable. It moves the

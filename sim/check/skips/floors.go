@@ -36,6 +36,7 @@ const (
 	History        Check = "revision histories"
 	Exchange       Check = "HTTP/2 exchanges"
 	Rehearsal      Check = "rehearsals"
+	RecoveryDrill  Check = "recovery drills"
 )
 
 // MinRuns is the smallest batch to which the floors apply. In fewer runs, chance could miss them.
@@ -134,7 +135,7 @@ var focusFloors = map[string][]Floor{
 		{ShortLease, 900, 100}, {EqualMembers, 200, 100}},
 	setup.KindCatchUp:    {{"damaged stream", 800, 100}, {"queued renewals", 200, 90}},
 	setup.KindDisk:       {{SnapshotClaim, 20000, 100}, {Rehearsal, 5000, 100}},
-	setup.KindMembership: {{Rehearsal, 5000, 100}},
+	setup.KindMembership: {{Rehearsal, 5000, 100}, {RecoveryDrill, 900, 100}},
 	setup.KindClients:    {{Exchange, 30000, 100}, {"revoked watch", 100, 90}},
 	setup.KindBackup: {{PointInTime, 10000, 85}, {"damaged bucket", 800, 95},
 		{"clone", 350, 95}},

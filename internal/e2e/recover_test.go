@@ -1,0 +1,171 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/detcd/detcd/internal/e2e/processtest"
+	"github.com/detcd/detcd/internal/testutil/suite"
+)
+
+// restartWith restarts members with a value of --recover.
+func restartWith(setting string, members ...*member) {
+	for _, m := range members {
+		noError(m.t, m.process.Stop())
+		m.flags = append(m.flags, "--recover="+setting)
+		m.start()
+	}
+}
+
+// awaitTop waits until `top` shows this text for a member that does not serve.
+func awaitTop(t *testing.T, m *member, want string) {
+	t.Helper()
+	eventually(t, "top shows "+want, func() error {
+		out, err := output(processtest.ThisBuild.Binary(t, "detcdctl"), "top", "--endpoints="+m.client)
+		text := strings.Join(strings.Fields(fmt.Sprint(out, err)), " ")
+		if !strings.Contains(text, want) {
+			return fmt.Errorf("it shows %s", text)
+		}
+		return nil
+	})
+}
+
+func (m *member) wipe() {
+	m.kill()
+	noError(m.t, os.RemoveAll(m.dir))
+}
+
+// requireVoters requires that each of three members counts towards the quorum.
+func requireVoters(t *testing.T, c *cluster, acked map[string]string) {
+	t.Helper()
+	c.awaitServing()
+	for _, m := range c.members {
+		awaitLine(t, m, "ready to serve client requests")
+	}
+	down := c.leader()
+	down.kill()
+	maps.Copy(acked, putSome(t, &cluster{t: t, members: c.others(down)}, fmt.Sprint(len(acked)), 3))
+	down.start()
+	c.awaitServing()
+	equalMembers(t, c, acked)
+}
+
+// Of three members, one is lost and one has lost its disk. The lost one returns later.
+func TestRecover_FromSurvivors(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := startCluster(t, 3, "--repair-from-peers")
+	acked := putSome(t, c, "before", 20)
+	wiped, survivor, lost := c.members[0], c.members[1], c.members[2]
+	equalMembers(t, c, acked)
+	before := headRevision(t, c)
+
+	restartWith("early from=survivors members=m0", wiped)
+	awaitTop(t, wiped, "a quorum still runs, on m1 and m2")
+	noError(t, survivor.process.Stop())
+	lost.kill()
+	wiped.wipe()
+	restartWith("jan-9 from=survivors", wiped, survivor)
+	awaitTop(t, survivor, "no response from m2")
+	resp, err := http.Get("http://" + survivor.client + "/livez")
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("/livez: %v, error %v", resp, err)
+	}
+	noError(t, resp.Body.Close())
+
+	const setting = "jan-9 from=survivors members=m0,m1"
+	restartWith(setting, wiped, survivor)
+	two := &cluster{t: t, members: c.members[:2]}
+	two.awaitServing()
+	maps.Copy(acked, putSome(t, two, "after", 5))
+	if after := headRevision(t, two); after < before+1e9 {
+		t.Errorf("revision %d follows %d", after, before)
+	}
+	restartWith(setting, lost)
+	requireVoters(t, c, acked)
+	for _, m := range []*member{survivor, lost} {
+		runs(t, ownUtl(t), "verify", "--data-dir", filepath.Join(m.dir, "before-jan-9"))
+	}
+
+	survivor.wipe()
+	survivor.start()
+	awaitLine(t, survivor, "this member is repaired")
+	c.kill()
+	restartWith(setting, c.members...)
+	requireVoters(t, c, acked)
+	if n := strings.Count(wiped.logText(), "this member is recovered"); n != 1 {
+		t.Errorf("%s was recovered %d times", wiped.name, n)
+	}
+}
+
+// The file arrives late, and one machine is missing. Users and leases return, and logins work.
+func TestRecover_FromAFile(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	source := startCluster(t, 1).members[0]
+	source.login = furnish(t, source)
+	want := inventoryOf(t, source)
+	c := newCluster(t, 3)
+	for _, m := range c.members {
+		m.login = source.login
+	}
+	file := filepath.Join(t.TempDir(), "old disk.db")
+	setting := fmt.Sprintf(`r1 "from=%s" members=m0,m1 keep-revisions=true`, file)
+	restartWith(setting, c.members[:2]...)
+	awaitTop(t, c.members[0], "no listed member can read the snapshot file")
+	source.saveTo(etcdctlBinary, file)
+	for i, m := range c.members {
+		if i == 2 {
+			restartWith(setting, m)
+		}
+		m.awaitServing()
+		if got := inventoryOf(t, m); got != want {
+			t.Errorf("%s has\n%s\nand the backup\n%s", m.name, got, want)
+		}
+	}
+}
+
+// Running members follow a file, as pods do. The bucket remembers what no disk does.
+func TestRecover_FromABucketByAFile(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	dir := t.TempDir()
+	bucket, file := "file://"+filepath.Join(dir, "backups"), filepath.Join(dir, "recover")
+	set := func(format string, args ...any) {
+		noError(t, os.WriteFile(file, fmt.Appendf(nil, format+"\r\n", args...), 0o600))
+	}
+	c := startCluster(t, 3, "--backup-to="+bucket, "--recover-file="+file)
+	acked := putSome(t, c, "before", 20)
+	revision := headRevision(t, c)
+	putSome(t, c, "mistake", 5)
+	first := seriesOf(t, c.leader(), "")
+	awaitAllUploaded(t, c.leader())
+
+	set("undo from=%s to-revision=%d", bucket, revision)
+	for _, m := range c.members {
+		awaitLine(t, m, "this member is recovered")
+	}
+	requireVoters(t, c, acked)
+	mistakes, err := newClient(t, c.members...).Get(t.Context(), "mistake/0000")
+	if err != nil || mistakes.Count != 0 {
+		t.Fatalf("a write after the target is there: %v, error %v", mistakes, err)
+	}
+	second := seriesOf(t, c.leader(), first)
+	awaitAllUploaded(t, c.leader())
+
+	c.kill()
+	for _, m := range c.members {
+		m.wipe()
+		m.start()
+	}
+	awaitLine(t, c.members[2], "the recovery undo has already run")
+	set("again from=%s", bucket)
+	awaitLine(t, c.members[2], "choose one", "series="+first, "series="+second)
+	set("again from=%s series=%s", bucket, second)
+	requireVoters(t, c, acked)
+}

@@ -1,0 +1,184 @@
+package boot
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"time"
+
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/backup/archive"
+	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
+	"github.com/detcd/detcd/node/recovery"
+	"github.com/detcd/detcd/node/storage/datadir"
+)
+
+// The founder of a recovery writes the new cluster's data. It does not exit if that fails, as its
+// peers could then only report its silence.
+
+// founderState describes the staged data, which is valid while the report's claim is Built.
+type founderState struct {
+	staged   *datadir.Staging
+	stagedAs Identity
+	// builtFor is the known revision at that time. With a higher one, the old cluster has run since.
+	builtFor int64
+
+	backoff time.Duration
+	retryAt port.Instant
+}
+
+// The delays after a failed restore. Each attempt may download the whole backup.
+const (
+	minRestoreBackoff = 2 * time.Second
+	maxRestoreBackoff = 5 * time.Minute
+)
+
+// build stages the new cluster's data, unless a retry is not due yet, and returns the outcome.
+func (r *recoverer) build(knownRevision int64) recovery.Decision {
+	if r.Peers.Now() >= r.retryAt {
+		r.report.Claim = recovery.Building
+		r.report.Failure = ""
+		r.showProgress("")
+		r.builtFor = knownRevision
+		if err := r.stage(); err != nil {
+			r.fail(err)
+		} else {
+			r.report.Claim = recovery.Built
+		}
+		r.report.Progress = ""
+	}
+	return r.plan.Describe(r.Name, &r.report)
+}
+
+func (r *recoverer) fail(err error) {
+	r.report.Claim = recovery.Unclaimed
+	r.report.Failure = err.Error()
+	r.backoff = min(max(2*r.backoff, minRestoreBackoff), maxRestoreBackoff)
+	r.retryAt = r.Peers.Now().Add(r.backoff)
+}
+
+func (r *recoverer) showProgress(progress string) {
+	r.report.Progress = progress
+	r.publish(r.plan.Describe(r.Name, &r.report).Reason)
+	r.Logger.Log(port.Info, "restoring", "recovery", r.plan.Name, "progress", r.reason)
+}
+
+func (r *recoverer) stage() error {
+	cluster := r.Random() | 1
+	founding := &offline.Founding{}
+	for _, p := range r.plan.Cluster {
+		p.ID = core.MemberIDFor(p.PeerURLs, fmt.Sprintf("%x", cluster))
+		if p.Name == r.Name {
+			founding.Founder = p
+		} else {
+			founding.Joining = append(founding.Joining, p)
+		}
+	}
+	r.stagedAs = Identity{Self: founding.Founder.ID, Cluster: cluster}
+	revisions := offline.Revisions{KeepRevisions: r.plan.KeepRevisions, KnownRevision: r.builtFor,
+		Now: r.Date()}
+	if r.plan.Source == recovery.Survivors {
+		return r.stageOwnData(founding, revisions)
+	}
+	if err := r.checkNotRecorded(); err != nil {
+		return err
+	}
+	return r.Backup.Restore(func(build offline.BuildState, highest int64) error {
+		to, err := r.newDisks()
+		if err != nil {
+			return err
+		}
+		revisions.KnownRevision = max(r.builtFor, highest)
+		return founding.Restore(core.Config{ID: r.stagedAs.Self, ClusterID: cluster,
+			Limits: r.Resources.Limits, SegmentBytes: r.Resources.SegmentBytes}, to, build, revisions)
+	}, r.showProgress)
+}
+
+func (r *recoverer) newDisks() (to node.Ports, err error) {
+	if r.staged, err = r.Dir.Staging(true); err != nil {
+		return to, err
+	}
+	return node.Ports{WALDisk: r.FileSystem.Disk(r.staged.Log),
+		SnapshotDisk: r.FileSystem.Disk(r.staged.Snapshots)}, nil
+}
+
+func (r *recoverer) stageOwnData(founding *offline.Founding, revisions offline.Revisions) error {
+	if err := r.checkBucketNotAhead(); err != nil {
+		return err
+	}
+	if err := r.Dir.Upgrade(); err != nil { // now, as it would rename the files that are being read
+		return err
+	}
+	result, err := r.data().Recover(offline.NewClusterOptions{Cluster: r.stagedAs.Cluster,
+		Founding: founding, Revisions: revisions}, offline.Others{}, r.newDisks)
+	r.stagedAs.Self = result.Member
+	if err == nil && result.CompactedAt != 0 {
+		r.Logger.Log(port.Warn, offline.HeldFormatWarning, "revision", result.CompactedAt)
+	}
+	return err
+}
+
+// checkBucketNotAhead refuses a survivor that lacks uploaded writes. An outage of the bucket must
+// not prolong that of the cluster.
+func (r *recoverer) checkBucketNotAhead() error {
+	own := r.report.Data
+	if r.Bucket == nil || own.Series == "" {
+		return nil
+	}
+	series, err := archive.ListFrom(r.Bucket, own.Series, math.MaxUint64)
+	if err != nil {
+		r.Logger.Log(port.Warn, "cannot check whether the backups are more recent than the "+
+			"survivors", "error", err)
+		return nil
+	}
+	if end := series.End(); end.Index > own.End().Index && end.Revision > own.Revision {
+		return fmt.Errorf("the survivors end at revision %d, but the backups at %v. Recover from "+
+			"the bucket, with series=%s. To lose those writes instead, set --backup-to=off for "+
+			"this recovery", own.Revision, end, own.Series)
+	}
+	return nil
+}
+
+// The bucket remembers a recovery from it, even if all disks are lost.
+func (r *recoverer) recordName() string { return "recoveries/" + r.plan.Name }
+
+func (r *recoverer) checkNotRecorded() error {
+	if r.plan.Source != recovery.Bucket || r.note.recorded == r.plan.Name {
+		return nil
+	}
+	recorded := false
+	err := r.Bucket.List(r.recordName(), "", func(name string, _ int64) bool {
+		recorded = name == r.recordName()
+		return false
+	})
+	if err == nil && recorded {
+		err = fmt.Errorf("the bucket records that the recovery %s has already run, though no "+
+			"member that responds remembers it. Start the members that have its data. To restore "+
+			"again, give the recovery a new name", r.plan.Name)
+	}
+	return err
+}
+
+// recordInBucket reports whether the founder may commit.
+func (r *recoverer) recordInBucket() bool {
+	if r.report.Claim != recovery.Built || r.plan.Source != recovery.Bucket {
+		return r.report.Claim == recovery.Built
+	}
+	r.note.recorded = r.plan.Name
+	err := r.writeRecoveryNote(r.note)
+	if err == nil {
+		_, err = r.Bucket.Put(r.recordName(), func(w io.Writer) error {
+			_, err := io.WriteString(w, "This recovery has run. detcd reads only the name.\n")
+			return err
+		})
+	}
+	if err != nil {
+		r.fail(fmt.Errorf("record the recovery in the bucket: %w. If that bucket is read-only, "+
+			"set --backup-to to another one", err))
+	}
+	return err == nil
+}
+
+func (r *recoverer) commit() error { return r.exchange(r.staged, r.stagedAs, nil) }

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -32,6 +33,8 @@ const clientCA, peerCA = "ca", "peer-ca"
 type authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
+	// chain has the intermediate CAs in its file, for clients that trust only the root.
+	chain []byte
 }
 
 // newCA returns the files of a new CA: base.key and base.pem.
@@ -70,7 +73,14 @@ func loadCA(base string, now time.Time) (*authority, error) {
 		return nil, fmt.Errorf("%s.pem is valid only from %s to %s. Check this machine's clock, or %s",
 			base, cert.NotBefore.Format(time.DateOnly), cert.NotAfter.Format(time.DateOnly), rotate)
 	}
-	return &authority{cert, key}, nil
+	ca := &authority{cert: cert, key: key}
+	all, err := readCerts(base + ".pem")
+	for _, c := range all {
+		if !bytes.Equal(c.RawIssuer, c.RawSubject) {
+			ca.chain = append(ca.chain, encodeCert(c.Raw)...)
+		}
+	}
+	return ca, err
 }
 
 // issue returns the files of a certificate: base.pem, preceded by base.key if that changes.
@@ -97,7 +107,8 @@ func (ca *authority) issue(base string, c x509.Certificate, now, until time.Time
 	c.NotBefore = now.Add(-backdating)
 	c.NotAfter = until
 	der, err := x509.CreateCertificate(rand.Reader, &c, ca.cert, key.Public(), ca.key)
-	return append(files, file{path: base + ".pem", content: encodeCert(der)}), err
+	chain := append(encodeCert(der), ca.chain...)
+	return append(files, file{path: base + ".pem", content: chain}), err
 }
 
 func newKey(base string) (crypto.Signer, file, error) {
@@ -114,19 +125,31 @@ func encodeCert(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// readCert returns the first certificate of a file.
-func readCert(path string) (*x509.Certificate, error) {
+// readCerts returns all certificates of a file, which has at least one. An existing CA's file may
+// also have its issuers, or other trusted CAs.
+func readCerts(path string) (certs []*x509.Certificate, err error) {
 	text, err := readText(path)
 	if err != nil {
 		return nil, err
 	}
-	block, _ := pem.Decode(text)
-	if block == nil {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		certs = append(certs, cert)
+	}
+	if certs == nil {
 		return nil, fmt.Errorf("%s has no PEM block", path)
 	}
-	cert, err := x509.ParseCertificate(block.Bytes)
+	return certs, nil
+}
+
+// readCert returns the first certificate of a file.
+func readCert(path string) (*x509.Certificate, error) {
+	certs, err := readCerts(path)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, err
 	}
-	return cert, nil
+	return certs[0], nil
 }

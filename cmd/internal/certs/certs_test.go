@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"crypto/rand"
 	"crypto/x509"
 	"errors"
 	"io/fs"
@@ -277,7 +278,7 @@ func TestUpdate_RefusesAMissingOrSharedCA(t *testing.T) {
 	p.write("ca/peer-ca.pem", p.read("ca/ca.pem"))
 	p.refuses(first, "separate")
 	p.write("ca/peer-ca.pem", p.read("members/m1/peer.pem"))
-	p.refuses(first, "must be a CA")
+	p.refuses(first, "must have only CAs")
 	p.must(os.Remove(p.path("ca/peer-ca.pem")))
 	p.refuses(first, "each member has a copy")
 	p.write("ca/peer-ca.pem", p.read("members/m1/peer-ca.pem"))
@@ -295,6 +296,41 @@ func TestUpdate_KeepsAnExistingCA(t *testing.T) {
 	p.must(os.CopyFS(p.path("app"), os.DirFS(existing.path("clients/root"))))
 	p.must(p.verify("app/client", "members/m1/ca.pem", "", asClient))
 	p.must(p.verify("members/m1/member", "app/ca.pem", "10.0.0.1", asServer))
+}
+
+// Clients trust only the root, and another CA has signed some of their certificates.
+func TestUpdate_KeepsTheChainAndBundleOfAnExistingCA(t *testing.T) {
+	p, root, other := newPKI(t), newPKI(t), newPKI(t)
+	now := time.Now()
+	rootKey, err := loadCA(root.path("ca/ca"), now)
+	p.must(err)
+	template := *rootKey.cert
+	template.MaxPathLen, template.MaxPathLenZero = -1, false
+	der, err := x509.CreateCertificate(rand.Reader, &template, &template, rootKey.key.Public(),
+		rootKey.key)
+	p.must(err)
+	root.write("ca/ca.pem", string(encodeCert(der)))
+	own, err := loadCA(p.path("ca/ca"), now)
+	p.must(err)
+	intermediate, err := x509.CreateCertificate(rand.Reader, own.cert, &template, own.key.Public(),
+		rootKey.key)
+	p.must(err)
+	p.write("ca/ca.pem",
+		string(encodeCert(intermediate))+root.read("ca/ca.pem")+other.read("ca/ca.pem"))
+	p.update(Request{})
+	p.works()
+	p.must(os.CopyFS(p.path("app"), os.DirFS(other.path("clients/root"))))
+	p.must(p.verify("app/client", "members/m1/ca.pem", "", asClient))
+
+	sent, err := readCerts(p.path("members/m1/member.pem"))
+	p.must(err)
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
+	options.Roots.AppendCertsFromPEM(encodeCert(der))
+	for _, c := range sent[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	_, err = sent[0].Verify(options)
+	p.must(err)
 }
 
 func TestUpdate_ReadsFilesSavedOnWindows(t *testing.T) {

@@ -124,17 +124,19 @@ func readTrusted(dir string) (map[string][]byte, error) {
 				continue
 			}
 			path := filepath.Join(dir, sub, name+".pem")
-			cert, err := readCert(path)
+			certs, err := readCerts(path)
 			if err != nil {
 				return nil, fmt.Errorf("%w. Restore it; each member has a copy", err)
 			}
-			key := string(cert.RawSubjectPublicKeyInfo)
-			if !cert.IsCA || owners[key] != "" && owners[key] != name {
-				return nil, fmt.Errorf("%s must be a CA, and peers and clients need separate ones. "+
-					"Restore it; each member has a copy", path)
+			for _, cert := range certs {
+				key := string(cert.RawSubjectPublicKeyInfo)
+				if !cert.IsCA || owners[key] != "" && owners[key] != name {
+					return nil, fmt.Errorf("%s must have only CAs, and peers and clients need "+
+						"separate ones. Restore it; each member has a copy", path)
+				}
+				owners[key] = name
+				bundles[name] = append(bundles[name], encodeCert(cert.Raw)...)
 			}
-			owners[key] = name
-			bundles[name] = append(bundles[name], encodeCert(cert.Raw)...)
 		}
 	}
 	return bundles, nil

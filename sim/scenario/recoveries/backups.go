@@ -3,6 +3,7 @@ package recoveries
 import (
 	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"math"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/detcd/detcd/node/backup/etcddb"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/recovery"
 	"github.com/detcd/detcd/statemachine"
 )
@@ -22,12 +24,26 @@ func (p *process) recoveryPorts() boot.RecoveryPorts {
 			p.published(p)
 		}}
 	if p.bucket != nil {
-		ports.Bucket = p.bucket
+		ports.Bucket = recordingBucket{p.bucket, p}
 	}
 	if p.setting.Source != recovery.Survivors {
 		ports.Backup = backupSource{p}
 	}
 	return ports
+}
+
+// recordingBucket aims a crash at the steps between a recovery's record and its exchange.
+type recordingBucket struct {
+	port.Bucket
+	process *process
+}
+
+// Put implements port.Bucket.
+func (b recordingBucket) Put(name string, write func(io.Writer) error) (int64, error) {
+	if p := b.process; p.rng.Permille(500) {
+		p.host.ArmCrash(p.rng.Intn(8), false, nil)
+	}
+	return b.Bucket.Put(name, write)
 }
 
 // backupSource is the drill's bucket or file, as one process reads it.

@@ -27,7 +27,9 @@ type machine struct {
 	setting *recovery.Setting
 	// on is unset while the operator keeps it down.
 	on, isolated, hasFile bool
-	process               *process
+	// slow stretches the pauses between its requests, while there are crashes.
+	slow    bool
+	process *process
 	// lastExit is the error that has ended its last process, if any.
 	lastExit error
 }

@@ -156,6 +156,9 @@ func (p *process) RequestReplacement(
 }
 
 func (p *process) Wait(d time.Duration) error {
+	if p.slow && p.crashes {
+		d *= 8
+	}
 	p.sleep(d)
 	return nil
 }

@@ -61,7 +61,7 @@ func (d *drill) refused(why, advice string, set func()) {
 
 // recoverOnce plays a disaster and its recovery. The cluster is healthy before and after.
 func (d *drill) recoverOnce(name string) {
-	s := &recovery.Setting{Name: name, Source: recovery.Source(d.rng.Intn(3))}
+	s := &recovery.Setting{Name: name, Source: recovery.Source(d.rng.Weighted([]int{2, 1, 1}))}
 	d.asked, d.oldLogs = map[*machine]bool{}, map[*machine]oldLog{}
 	if s.Source == recovery.Bucket && d.bucket == nil {
 		s.Source = recovery.Survivors
@@ -76,26 +76,27 @@ func (d *drill) recoverOnce(name string) {
 		s.Series = d.awaitBackup()
 	}
 	order[0].isolated = len(order) >= 3 && d.rng.Permille(500) // its log falls behind
-	d.pause(12 * time.Second)
+	d.pause(20 * time.Second)
 	d.say("disaster")
 	listed, lost := order, []*machine(nil)
 	if d.rng.Permille(500) {
-		listed = order[:1+d.rng.Intn(len(order))]
+		listed = order[:1+d.rng.Intn(1+d.rng.Intn(len(order)))]
 		lost = order[len(listed):]
 		s.Members = namesOf(listed)
 	}
 	for _, m := range lost {
 		m.powerOff()
 	}
+	if s.Source == recovery.Survivors && len(listed) >= 2 && d.rng.Permille(600) {
+		d.makeMistake(s, listed)
+	}
 	for i, m := range listed {
 		m.hasFile = i == len(listed)-1 || d.rng.Permille(500)
+		m.slow = d.rng.Permille(300)
 		if (i > 0 || s.Source != recovery.Survivors) && d.rng.Permille(300) {
 			m.wipe()
 			m.on = false
 		}
-	}
-	if s.Source == recovery.Survivors && len(listed) >= 2 && d.rng.Permille(400) {
-		d.makeMistake(s, listed)
 	}
 	order[0].isolated = false
 	d.carryOut(s, listed)
@@ -120,7 +121,10 @@ func (d *drill) carryOut(s *recovery.Setting, listed []*machine) {
 		}
 	}
 	d.crashes = true
-	d.give(s, listed)
+	last := len(listed) - 1
+	d.give(s, listed[:last])
+	d.pause(15 * time.Second)
+	d.give(s, listed[last:])
 	for range d.rng.Intn(6) {
 		d.pause(2 * time.Second)
 		listed[d.rng.Intn(len(listed))].restart()

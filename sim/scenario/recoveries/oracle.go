@@ -3,6 +3,7 @@ package recoveries
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -143,7 +144,12 @@ func (d *drill) judgeFounding(p *process) {
 			continue
 		}
 		d.require(d.asked[m], invariantRefuses, "%s founds a cluster without %s", p.name, m.name)
-		if old := d.oldLogs[m]; s.Source == recovery.Survivors && old.end.Index > 0 {
+		old, hasData := d.oldLogs[m]
+		note, _ := m.host.Tree().Read(filepath.Join(m.flags.DataDir, datadir.MemberName,
+			datadir.RecoveriesName)) // it may be missing
+		d.require(!hasData || m == p.machine || strings.Contains(note, "pledged "+s.Name),
+			invariantSingle, "%s founds a cluster, but %s can still start the old one", p.name, m.name)
+		if hasData && s.Source == recovery.Survivors {
 			survivors++
 			owed = max(owed, old.committed)
 		}

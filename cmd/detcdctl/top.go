@@ -210,7 +210,8 @@ func collectProblems(all []memberResponse) (problems []show.TopProblem) {
 	var clocks []clusterhealth.Clock
 	for _, resp := range all {
 		if resp.err == nil {
-			clocks = append(clocks, clusterhealth.Clock{Member: resp.name(), Offset: resp.clockOffset})
+			clock := clusterhealth.Clock{Member: resp.name(), Offset: resp.clockOffset}
+			clocks = append(clocks, clock)
 		}
 		for _, p := range resp.activity.GetProblems() {
 			problems = addProblem(problems, toTopProblem(p), resp.name())

@@ -60,7 +60,8 @@ func TestUI_ClusterViewDuringAnUpgrade(t *testing.T) {
 func runClusterSteps(t *testing.T, browser string, c *cluster, groups ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
-	node := exec.CommandContext(ctx, "node", append([]string{"test/cluster.mjs", browser}, groups...)...)
+	node := exec.CommandContext(ctx, "node", "test/cluster.mjs", browser)
+	node.Args = append(node.Args, groups...)
 	node.Dir = pageDir
 	node.Stderr = os.Stderr
 	processtest.KillOnParentExit(node)

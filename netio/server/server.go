@@ -304,6 +304,12 @@ func (s *instance) startMember(identity boot.Identity) (err error) {
 	s.log.Info("starting member", zap.String("local-member-id", formatID(self)), zap.String("cluster-id", fmt.Sprintf("%x", cluster)), zap.String("name", c.Name),
 		zap.Uint64("snapshot-catchup-entries", c.CatchUpEntries))
 	opened(m.Status())
+	s.events.MemberName = func(id port.MemberID) string {
+		view := m.AcquireView()
+		defer view.Release()
+		info, _ := view.Member(uint64(id))
+		return info.Name
+	}
 	s.driver.Start(m)
 	s.closeFiles = m.CloseFiles
 	s.progress.running.Store(true)
@@ -410,9 +416,6 @@ func (s *instance) serveWhenJoined() {
 		defer view.Release()
 		s.events.CheckAlarms(view.Alarms(),
 			recorder.ExhaustedQuota(view.QuotaBytes(), quotaBytes(&s.config)))
-		for _, m := range view.Members() {
-			s.events.NoteName(m.ID, m.Name)
-		}
 	})
 	s.runPeriodically(clockCheckInterval, s.checkClocks)
 	s.finishRepair()

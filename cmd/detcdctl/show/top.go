@@ -338,7 +338,8 @@ func (t *Top) table(width, sortColumn int) []string {
 		if rendered := alignColumns(rows); width == 0 || maxRank == 0 || runewidth.StringWidth(rendered[0]) <= width {
 			lines := t.withVersions(rows, width)
 			if len(omitted) > 0 {
-				lines = append(lines, wrapText("Too narrow for: "+strings.Join(omitted, ", "), width)...)
+				note := "Too narrow for: " + strings.Join(omitted, ", ")
+				lines = append(lines, wrapText(note, width)...)
 			}
 			return lines
 		}

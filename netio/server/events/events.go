@@ -25,6 +25,10 @@ const maxPerKind = 100
 
 // List is a member's recent events.
 type List struct {
+	// MemberName returns the name that a member had before the current turn, in which it is removed.
+	// It is called from the event loop. Set it before the member runs.
+	MemberName func(port.MemberID) string
+
 	mu     sync.Mutex
 	events []*inspectpb.Event // oldest first
 	// unreachable has the peers whose return is an event, by ID.
@@ -32,23 +36,12 @@ type List struct {
 	// alarms has the active alarms by their names in texts. It is nil before the first check.
 	alarms   map[string]bool
 	election election
-	// names has the names of present and former members, by ID.
-	names map[string]string
 	// joined is set once the member has applied the entries from before its start.
 	joined bool
 }
 
 // NewList returns an empty list.
-func NewList() *List {
-	return &List{unreachable: map[string]bool{}, names: map[string]string{}}
-}
-
-// NoteName remembers a member's name for the event of its removal, when the cluster has dropped it.
-func (l *List) NoteName(id uint64, name string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.names[fmt.Sprintf("%x", id)] = name
-}
+func NewList() *List { return &List{unreachable: map[string]bool{}} }
 
 // All returns a copy of the events, oldest first.
 func (l *List) All() (all []*inspectpb.Event) {

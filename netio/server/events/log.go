@@ -13,6 +13,7 @@ import (
 
 	"github.com/detcd/detcd/netio/clusterhealth"
 	"github.com/detcd/detcd/node/inspectpb"
+	"github.com/detcd/detcd/node/port"
 )
 
 // logCore turns lines of the server log into events. No rule needs the fields of With.
@@ -107,8 +108,9 @@ func (c logCore) Write(line zapcore.Entry, fields []zapcore.Field) error {
 		if !strings.HasPrefix(line.Message, "updated") {
 			event.Key = text // it happens once, but a lagging member applies it late
 		}
-		if id, removed := encoded.Fields["removed-remote-peer-id"].(string); removed {
-			event.Key = clusterhealth.RemovalKey(text, l.names[id])
+		removed, _ := encoded.Fields["removed-remote-peer-id"].(string)
+		if id, err := strconv.ParseUint(removed, 16, 64); err == nil && l.MemberName != nil {
+			event.Key = clusterhealth.RemovalKey(text, l.MemberName(port.MemberID(id)))
 		}
 	}
 	l.add(event)

@@ -117,7 +117,8 @@ function DataTile({ status, activity }: { status: Status; activity: Activity | n
   const used = Number(status.dbSizeInUse ?? 0);
   const quotas = health.members.value
     .map((m) => ({ name: m.name, bytes: newest(recordOf(activity, m.ID, me), q.quota) }))
-    .filter((m) => m.bytes !== null).map((m) => ({ ...m, bytes: m.bytes! > 0 ? m.bytes! : Infinity }));
+    .filter((m) => m.bytes !== null)
+    .map((m) => ({ ...m, bytes: m.bytes! > 0 ? m.bytes! : Infinity }));
   const quota = quotas.length > 0 ? Math.min(...quotas.map((m) => m.bytes))
     : Number(status.dbSizeQuota ?? 0);
   const lowest = quotas.filter((m) => m.bytes === quota).map((m) => m.name);

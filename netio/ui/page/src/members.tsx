@@ -112,6 +112,8 @@ function Condition({ id, me, activity }: { id: string; me: string; activity: Act
   const cutOff = views.filter((v) => v.peer && !v.peer.reached)
     .map((v) => activity?.members?.find((p) => p.id === v.from)?.name || hexID(v.from));
   if (cutOff.length > 0) return <span class="badge bad">unreachable from {cutOff.join(', ')}</span>;
-  if (outage.value) return <span class="dim">{id === me ? 'may be behind' : 'recently connected'}</span>;
+  if (outage.value) {
+    return <span class="dim">{id === me ? 'may be behind' : 'recently connected'}</span>;
+  }
   return <>{own ?? 'connected'}</>;
 }

@@ -28,7 +28,9 @@ function causeOf(events: TimelineEvent[]): number {
 /** The newest events, and those with which the last incident began, if they are further down. */
 function shortList(events: TimelineEvent[]): { newer: TimelineEvent[]; older: TimelineEvent[] } {
   const through = causeOf(events) + 1;
-  if (through <= 2 * ends + 1) return { newer: events.slice(0, Math.max(latest, through)), older: [] };
+  if (through <= 2 * ends + 1) {
+    return { newer: events.slice(0, Math.max(latest, through)), older: [] };
+  }
   return { newer: events.slice(0, ends), older: events.slice(through - ends, through) };
 }
 
@@ -60,7 +62,8 @@ export function Timeline({ all, me }: { all: Activity; me: string }) {
   const whole = chosen('events') === 'all';
   const events = (all.timeline ?? []).toReversed();
   if (events.length === 0) return null; // an older member
-  const missing = members.value.filter((m) => !recordOf(all, m.ID, me)?.events);
+  const missing = members.value.filter((m) => !recordOf(all, m.ID, me)?.events)
+    .map((m) => memberName(m.ID));
   const { newer, older } = whole ? { newer: events, older: [] } : shortList(events);
   const between = events.indexOf(older[0]) - newer.length;
   const shorten = (
@@ -79,7 +82,7 @@ export function Timeline({ all, me }: { all: Activity; me: string }) {
         <Omitted shown={newer.length + older.length} of={events.length} what="events"
           label="Show all" more={() => choose('events', 'all')} />
         <Omitted>
-          {missing.length > 0 && `No events from ${missing.map((m) => memberName(m.ID)).join(', ')}. `}
+          {missing.length > 0 && `No events from ${missing.join(', ')}. `}
           A restart empties a member's list.
         </Omitted>
       </div>

@@ -17,7 +17,9 @@ for (const [name, step] of process.argv.slice(3).flatMap((g) => Object.entries(g
   } catch (e) {
     failed = true;
     console.log(`FAILED ${name}: ${e.stack}`);
-    console.log(await browser.contexts().at(-1)?.pages().at(-1)?.locator('body').innerText());
+    for (const page of browser.contexts().flatMap((context) => context.pages())) {
+      console.log(`${page.url()}: ${JSON.stringify(await page.locator('main').innerText())}`);
+    }
   }
   pageErrors.length = 0;
   for (const context of browser.contexts()) await context.close();

@@ -1,10 +1,18 @@
 // Steps in which real members go through an incident.
 import assert from 'node:assert/strict';
-import { activityAt, ask, button, chart, events, open, shows, table } from './page.mjs';
+import {
+  activityAt, api, ask, button, chart, events, eventually, open, shows, table,
+} from './page.mjs';
 
 const verdict = (page) => page.locator('[data-test=verdict]');
 const list = (page) => page.locator('.events');
 const allEvents = '#/cluster?events=all';
+
+/** Waits until no member is down or unhealthy. The steps' leader changes may need attention. */
+async function showsAllUp(page, leader = /^m/) {
+  await shows(verdict(page), /^(Healthy|Needs attention)/);
+  await shows(page.locator('[data-test=leader]'), leader);
+}
 
 /** Waits until the page has a current value of memory for each of the members. */
 async function showsMetrics(page, ...names) {
@@ -14,21 +22,20 @@ async function showsMetrics(page, ...names) {
 }
 
 /** The newest election has these members on the page, and in `detcdctl events`. */
-async function checkElection(page, through, members) {
-  await shows(page.locator('.events li').filter({ hasText: 'was elected' }).first().locator('b'),
-    new RegExp(`^${members.join(', ')}$`));
+const checkElection = (page, through, members) => eventually(async () => {
   const shown = (await events(page)).find((e) => e.text.includes('was elected'));
   const printed = JSON.parse(await ask('detcdctl', through, 'events', '-w=json')).events
     .findLast((e) => e.kind === 'leader');
-  assert.deepEqual([printed.members, printed.text], [members, shown.text]);
-}
+  assert.deepEqual([shown.members, printed.members, printed.text],
+    [members.join(', '), members, shown.text]);
+});
 
 export const live = {
   async 'a learner has a working page, and its removal is no problem'() {
     const name = await ask('add learner', 'm0');
     const url = await ask('url', name);
     const learner = await open(url);
-    await shows(verdict(learner), 'Healthy');
+    await showsAllUp(learner);
     await showsMetrics(learner, 'm0', 'm1', 'm2', name);
     const { members } = await activityAt(url);
     const role = (m) => (m.leader ? 'leader' : m.learner ? 'learner' : 'follower');
@@ -39,13 +46,13 @@ export const live = {
     await learner.close();
 
     const page = await open(await ask('url', 'm0') + allEvents);
-    await shows(verdict(page), 'Healthy');
+    await showsAllUp(page);
     await ask('remove', name);
     await shows(list(page), name + ' was removed');
     await button(page, name).first().waitFor({ state: 'detached' });
     const id = BigInt(members.find((m) => m.learner).id).toString(16);
     const shown = await events(page);
-    const printed = await ask('detcdctl', 'm1', 'events');
+    const printed = await ask('detcdctl', 'm0', 'events');
     assert.ok(!JSON.stringify(shown).includes(id) && !printed.includes(id), printed);
     assert.match(printed, new RegExp(name + ' was removed'));
     const removed = shown.find((e) => e.text.endsWith('was removed'));
@@ -56,7 +63,7 @@ export const live = {
   async 'a restarted leader has not seen the election, and has one verdict'() {
     await ask('lead', 'm1');
     const page = await open(await ask('url', 'm0') + allEvents);
-    await shows(verdict(page), 'Healthy: m1');
+    await showsAllUp(page, 'm1');
     await page.evaluate(() => {
       window.contradictions = [];
       new MutationObserver(() => {
@@ -72,11 +79,15 @@ export const live = {
     await shows(verdict(page), 'Degraded: m1');
     await shows(list(page), /elected .*: m1 (exited|was silent)/);
     await ask('start', 'm1');
-    await shows(verdict(page), 'Healthy');
+    await showsAllUp(page);
+    await eventually(async () => {
+      const shown = await events(page);
+      const elected = shown.findIndex((e) => /: m1 (exited|was silent)/.test(e.text));
+      assert.ok(shown.slice(0, elected).some((e) => e.members === 'm1' && e.text === 'started'));
+      assert.equal(shown[elected].members, 'm0, m2');
+      assert.match(await ask('detcdctl', 'm1', 'events'), /m0,m2 +! .*: m1 (exited|was silent)/);
+    });
     assert.deepEqual(await page.evaluate(() => window.contradictions), []);
-    const elected = (await events(page)).find((e) => /: m1 (exited|was silent)/.test(e.text));
-    assert.equal(elected.members, 'm0, m2');
-    assert.match(await ask('detcdctl', 'm1', 'events'), /m0,m2 +! .*: m1 (exited|was silent)/);
   },
 
   async 'NOSPACE names the quota, after a restart and beside a larger one'() {
@@ -98,6 +109,22 @@ export const live = {
     const tile = page.locator('[data-test=data]');
     await shows(tile, 'of 2.0 MB quota on m1, m2');
     assert.ok(top.includes(`  ${await tile.locator('dd').innerText()}  `), top);
+  },
+
+  async 'storage has the total of du, and says which keys it omits'() {
+    await ask('fill', 'm1');
+    const url = await ask('url', 'm1');
+    const page = await open(url + '#/space');
+    const { parts, largest } = await api(url, 'detcd/usage');
+    const [, bytes, history, keys] =
+      /(\S+ .?B) +(\S+ .?B) +(\d+) +\d+ +(in all|total)/.exec(await ask('detcdctl', 'm1', 'du'));
+    await shows(page.locator('[data-test=total]'),
+      `Total: ${bytes}, of which ${history} history, in ${keys} keys`);
+    await shows(page.locator('.omitted'), `Showing ${largest.length} of ${keys} keys`);
+    await shows(page.locator('.omitted'), `Showing 15 of ${parts.length} prefixes`);
+    await button(page, 'Show more').click();
+    await page.reload();
+    await page.getByRole('table').first().locator('tbody tr').nth(parts.length - 1).waitFor();
   },
 };
 
@@ -125,18 +152,19 @@ export const mixed = {
     const pages = [await open(url + allEvents), await open(await ask('detcdctl ui', 'm1'))];
     for (const leader of ['m2', 'm1']) await ask('lead', leader);
     for (const page of pages) {
-      await shows(verdict(page), 'Healthy: m1');
+      await showsAllUp(page, 'm1');
       await showsMetrics(page, 'm0', 'm1', 'm2');
-      await shows(page.locator('.events li').first(), 'm1 was elected');
       await checkElection(page, 'm1', ['m0', 'm1', 'm2']);
-      const { details, others } = await activityAt(url);
-      const rows = Object.values(await table(page));
-      assert.deepEqual(rows.map((row) => row.Version).sort(),
-        [details, ...others.map((o) => o.details)].map((d) => d.version).sort());
-      assert.deepEqual(rows.filter((row) => row.Memory === '-' || row.Behind === '-'), []);
+      await eventually(async () => {
+        const { details, others } = await activityAt(url);
+        const rows = Object.values(await table(page));
+        assert.deepEqual(rows.map((row) => row.Version).sort(),
+          [details, ...others.map((o) => o.details)].map((d) => d.version).sort());
+        assert.deepEqual(rows.filter((row) => row.Memory === '-' || row.Behind === '-'), []);
+      });
     }
     const name = await ask('add learner', 'm0');
-    await shows(verdict(pages[0]), 'Healthy');
+    await showsAllUp(pages[0]);
     await showsMetrics(pages[0], name);
     await ask('remove', name);
     await shows(pages[0].locator('.events li').filter({ hasText: name + ' was removed' }),

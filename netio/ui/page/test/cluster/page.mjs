@@ -1,6 +1,10 @@
 // Opens and reads the cluster view, for the steps of cluster.mjs.
 import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { launch } from '../launch.mjs';
+
+/** In milliseconds. It guards against hangs, and is no speed limit. */
+const timeout = 90_000;
 
 export const browser = await launch(process.argv[2]);
 export const pageErrors = [];
@@ -15,7 +19,7 @@ export async function ask(action, member, ...args) {
 /** Opens a URL in a context of its own. prepare gets the page before that. */
 export async function open(url, { width = 1280, prepare } = {}) {
   const context = await browser.newContext({ viewport: { width, height: 900 }, timezoneId: 'UTC' });
-  context.setDefaultTimeout(60_000); // guards against hangs; it is no speed limit
+  context.setDefaultTimeout(timeout);
   const page = await context.newPage();
   page.on('pageerror', (e) => pageErrors.push(e));
   await prepare?.(page);
@@ -31,6 +35,17 @@ export async function api(url, path, body = {}) {
 }
 
 export const activityAt = (url) => api(url, 'detcd/activity', { others: true, events: true });
+
+/** Repeats a check until it holds. A member's response has its peers' parts up to 2 s late. */
+export async function eventually(check) {
+  for (const deadline = Date.now() + timeout; ; await sleep(200)) {
+    try {
+      return await check();
+    } catch (e) {
+      if (Date.now() > deadline) throw e;
+    }
+  }
+}
 
 export const shows = (locator, text) => locator.filter({ hasText: text }).first().waitFor();
 export const button = (page, name) => page.getByRole('button', { name, exact: true });

@@ -25,14 +25,15 @@ const event = (id, age, text) => ({ unix_ms: String(now - 1000 * age), members: 
 async function openWith(change, { hash = '', width, rename = (json) => json } = {}) {
   const url = await ask('url', 'm0');
   let response;
-  do response = await activityAt(url); while (response.verdict.state !== 'healthy');
+  do response = await activityAt(url); while (response.others?.length !== 2);
   const parts = Object.fromEntries(response.members.map((m) => (
     [m.name, response.others.find((o) => o.member === m.id) ?? response])));
   for (const part of Object.values(parts)) sample(part, ages(3590));
   response.timeline = [];
   change(response, parts, response.members[0].id);
   const page = await open(url + hash, { width, async prepare(p) {
-    await p.route('**/activity', (route) => route.fulfill({ body: rename(JSON.stringify(response)) }));
+    await p.route('**/activity', (route) =>
+      route.fulfill({ body: rename(JSON.stringify(response)) }));
     const list = await (await p.request.post(new URL('../v3/cluster/member/list', url).href)).text();
     await p.route('**/member/list', (route) => route.fulfill({ body: rename(list) }));
   } });
@@ -161,7 +162,7 @@ export const recorded = {
   async 'the state of the view survives Back and a reload'() {
     const page = await openWith(() => {});
     await button(page, '5 min').click();
-    await page.getByRole('group', { name: 'Metrics for' }).getByRole('button', { name: 'm1' }).click();
+    await button(page.locator('.metrics'), 'm1').click();
     await page.locator('.members').getByRole('button', { name: 'm2' }).click();
     await page.getByRole('link', { name: 'Storage' }).click();
     await page.getByRole('heading', { name: 'Storage', exact: true }).waitFor();
@@ -176,8 +177,10 @@ export const recorded = {
   async 'a phone shows all figures, a time axis, and events beside the legend'() {
     const long = 'detcd-1.detcd-headless.'.replaceAll(/\W/g, '_').repeat(4);
     const page = await openWith((response, _, id) => {
-      response.timeline = ages(70).map((n) => event(id, 60, '!see docs/corruption.md#no-majority ' + n));
-      response.verdict.problems = [{ text: 'Member m1 is slow.', advice: 'See docs/monitoring.md.' }];
+      response.timeline = ages(70)
+        .map((n) => event(id, 60, '!see docs/corruption.md#no-majority ' + n));
+      response.verdict.problems =
+        [{ text: 'Member m1 is slow.', advice: 'See docs/monitoring.md.' }];
     }, { hash: '#/cluster?minutes=5', width: 390, rename: (json) => json.replace(/\bm1\b/g, long) });
     await button(page, long).first().waitFor();
     const figure = chart(page, 'Writes/s');
@@ -200,6 +203,7 @@ export const recorded = {
     assert.match(await page.locator('.members tbody tr').first().innerText(),
       /Writes\/s\s+0\s+Reads\/s[^]*Behind/);
     assert.deepEqual([...new Set(await page.locator('a.manual').evaluateAll((all) =>
-      all.map((a) => a.href.replace(/.*\/docs\//, ''))))], ['monitoring.md', 'corruption.md#no-majority']);
+      all.map((a) => a.href.replace(/.*\/docs\//, ''))))],
+    ['monitoring.md', 'corruption.md#no-majority']);
   },
 };

@@ -74,7 +74,9 @@ func (c *cluster) add(r Response) {
 	}
 	peers := slices.Clone(r.Activity.GetMembers())
 	for _, other := range r.Activity.GetOthers() {
-		peers = append(peers, other.GetMembers()...)
+		if !r.peer(other.GetMember()).GetOtherCluster() { // or its "other cluster" is this one
+			peers = append(peers, other.GetMembers()...)
+		}
 	}
 	for _, p := range peers {
 		c.names[p.GetId()] = cmp.Or(p.GetName(), c.names[p.GetId()])

@@ -115,3 +115,18 @@ func TestOf_Problems(t *testing.T) {
 		}
 	}
 }
+
+func TestOf_PutsEachMemberOnOneSideOfASplit(t *testing.T) {
+	members := func(foreign uint64) []*inspectpb.Peer {
+		return []*inspectpb.Peer{
+			{Id: 1, Name: "m1", OtherCluster: foreign == 1},
+			{Id: 2, Name: "m2", OtherCluster: foreign == 2},
+		}
+	}
+	v := Of([]Response{{ID: 1, Activity: &inspectpb.ActivityResponse{
+		Members: members(2), Others: []*inspectpb.Numbers{{Member: 2, Members: members(1)}},
+	}}}, nil)
+	if want := "Split: members belong to different clusters: m1 to one; m2 to another"; v.Text != want {
+		t.Errorf("got %q, want %q", v.Text, want)
+	}
+}

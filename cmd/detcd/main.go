@@ -239,7 +239,8 @@ func isTerminal(w io.Writer) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// serveOnce runs one server, and returns an exit code or mustRejoin. A signal cancels startCtx.
+// serveOnce runs one server, and returns an exit code, mustRejoin or mustBeginAgain. A signal
+// cancels startCtx.
 func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Member,
 	options server.Options, chartEnv *bitnami.Environment, logger *zap.Logger) int {
 	runCtx, stop := context.WithCancel(context.Background())
@@ -250,13 +251,17 @@ func serveOnce(startCtx context.Context, signals <-chan os.Signal, cfg config.Me
 	}
 	protector := chartEnv.AuthEnabler(&cfg, &options)
 	var s *server.Server
-	err := chartEnv.Begin(startCtx, &cfg)
+	err := chartEnv.Begin(startCtx, &cfg, &options)
 	if err == nil {
 		s, err = server.StartWithin(startCtx, cfg, options)
 	}
 	if err != nil && startCtx.Err() != nil {
 		logger.Info("received signal before the member was started")
 		return exitOK
+	}
+	if errors.Is(err, bitnami.ErrBeginAgain) {
+		logger.Info("starting again", zap.NamedError("reason", err))
+		return mustBeginAgain
 	}
 	removed := errors.Is(err, membership.ErrRemoved) || errors.Is(err, call.ErrRemovedBefore)
 	if removed && chartEnv.CanRejoin(&cfg) {

@@ -58,22 +58,6 @@ until [ "$(voters)" = 4 ]; do kill -0 $!; sleep 1; done
 ETCDCTL_ENDPOINTS=http://` + added.host + `:2379 detcdctl get while | grep away
 [ -n "$(ls volume-etcd-3/data/removed-$id/member/wal)" ]
 `
-	// A removed and wiped member records a verdict, and exits before it rejoins. A restart resumes.
-	interrupted := pod(2, 3, "new")
-	interrupted.variables["ETCD_ON_K8S"] = "no"
-	interrupted.variables["ETCD_START_FROM_SNAPSHOT"] = "no"
-	story += `pod=$(jobs -p | sed -n 3p)
-id=$(detcdctl member list | grep etcd-2 | cut -d, -f1)
-kill $pod
-wait $pod
-while detcdctl member list | grep $id; do detcdctl member remove $id || sleep 1; done
-rm -r volume-etcd-2
-` + interrupted.command("127.0.1.3") + `2> 2.log || true
-grep "empty true" volume-etcd-2/data/member/STALE
-` + members[2].command("127.0.1.3") + `2> 2.log &
-until [ "$(voters)" = 4 ]; do kill -0 $!; sleep 1; done
-ETCDCTL_ENDPOINTS=http://` + members[2].host + `:2379 detcdctl get while | grep away
-`
 	if full {
 		story += `kill -9 $(jobs -p | sed -n 2p)
 old=$(detcdctl member list | grep etcd-1)
@@ -151,6 +135,10 @@ func TestChart_NeverASecondCluster(t *testing.T) {
 		recovery = "ETCD_DISASTER_RECOVERY=yes ETCD_SNAPSHOTS_DIR=."
 		existing = recovery + " ETCD_INITIAL_CLUSTER_STATE=existing"
 		write    = "serve 0; at 0 put k kept"
+		save     = "one_cluster; at 0 snapshot save db-1"
+		loseAll  = "stop $pid0 $pid1 $pid2; rm -r volume-etcd-?"
+		compose  = recovery + " ETCD_ON_K8S=no"
+		explicit = recovery + " ETCD_RECOVER_FILE=recover"
 	)
 	for name, steps := range map[string][]string{
 		"scale-up while pod 0 restarts": {
@@ -167,6 +155,14 @@ func TestChart_NeverASecondCluster(t *testing.T) {
 			// A member that loses its volume is repaired even with an outdated password.
 			"stop $pid0; rm -r volume-etcd-0", start(3, password+"tulip", 0),
 		},
+		// The member records a verdict, and exits before it rejoins. A restart resumes.
+		"interrupted rejoin of a removed and wiped pod": {
+			start(3, "", 0, 1, 2), write, "one_cluster",
+			"id=$(at 0 member list | grep etcd-2 | cut -d, -f1); stop $pid2; rm -r volume-etcd-2",
+			"while at 0 member list | grep $id; do at 0 member remove $id || sleep 1; done",
+			start(3, "ETCD_ON_K8S=no", 2), "wait $pid2 || true",
+			"grep 'empty true' volume-etcd-2/data/member/STALE", start(3, "", 2),
+		},
 		"install in order": {
 			start(3, "", 0), "logs 0 'starting member'", start(3, "", 1),
 			"logs 0 'waiting for etcd-2'", start(3, "", 2), write,
@@ -176,12 +172,41 @@ func TestChart_NeverASecondCluster(t *testing.T) {
 			start(3, autoTLS, 0), write,
 		},
 		"disaster recovery": {
-			start(3, recovery, 0, 1, 2), write, "one_cluster; at 0 snapshot save db-1",
+			start(3, recovery, 0, 1, 2), write, save,
 			// The survivor may have later writes than the snapshot.
 			"stop $pid1 $pid2; rm -r volume-etcd-[12]",
 			start(3, recovery, 1), start(3, existing, 2),
 			"for i in 1 2; do waits $i 'a cluster exists'; done",
 			"stop $pid0; rm -r volume-etcd-0", start(3, recovery, 0),
+			"one_cluster", loseAll, start(3, existing, 0, 1, 2),
+		},
+		"pods with data return during a restore": {
+			start(3, recovery, 0, 1, 2), "serve 0; at 0 snapshot save db-1", write, "one_cluster",
+			"stop $pid0 $pid1 $pid2; rm -r volume-etcd-0",
+			start(3, recovery, 0), "logs 0 'no response from etcd-1 and etcd-2'",
+			start(3, recovery, 1, 2),
+		},
+		"interrupted restore, and a newer snapshot": {
+			start(3, recovery, 0, 1, 2), "serve 0; at 0 snapshot save db-1", write,
+			"one_cluster; at 0 snapshot save later", loseAll,
+			start(3, recovery, 0, 1), "for i in 0 1; do logs $i 'no response from etcd-2'; done",
+			"kill -9 $pid0; wait $pid0 || true; mv later db-2", start(3, recovery, 0, 2),
+		},
+		"restore of pods that list only themselves": {
+			start(1, recovery, 0), write, "at 0 snapshot save db-1; stop $pid0; rm -r volume-etcd-0",
+			start(1, recovery, 1, 2), "for i in 1 2; do waits $i 'etcd-0 does not answer'; done",
+			start(1, recovery, 0),
+		},
+		"restore outside Kubernetes": {
+			start(3, compose, 0, 1, 2), write, save, loseAll, start(3, compose, 0, 1, 2),
+		},
+		"the operator's recovery, and a scale-up": {
+			start(2, explicit, 0, 1), "serve 0; at 0 snapshot save db-1", write,
+			"stop $pid1; rm -r volume-etcd-1", start(2, explicit, 1), "waits 1 'a cluster exists'",
+			"echo lost from=survivors > recover",
+			"for i in 0 1; do logs $i 'is recovered'; done",
+			`until [ "$(at 0 member list | grep -c ' started.*false$')" = 2 ]; do sleep 1; done`,
+			start(3, explicit, 2),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,11 +1,11 @@
 package bitnami
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -20,8 +20,8 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
-	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/netio/logging"
+	"github.com/detcd/detcd/netio/server"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/storage/datadir"
@@ -41,51 +41,66 @@ const (
 )
 
 // Begin prepares the start of a member without data. If its cluster exists, the member joins, and
-// is added first if necessary. Otherwise it bootstraps, from a snapshot if there is one. Until that
-// is known, Begin waits and writes nothing. A member that has data keeps it.
-func (e *Environment) Begin(ctx context.Context, c *config.Member) error {
+// is added first if necessary. Otherwise it bootstraps, or gets a recovery from a snapshot in
+// options. Until that is known, Begin waits and writes nothing. A member that has data keeps it.
+// A recovery that is already in options takes precedence.
+func (e *Environment) Begin(ctx context.Context, c *config.Member, options *server.Options) error {
 	if e == nil {
 		return nil
 	}
+	sawCluster, explicit := e.sawCluster, options.Recovery
+	e.sawCluster = false
+	// A peer that has found this disk wiped had the cluster's data, and may only be down.
+	stale := disk.System.Exists(filepath.Join(c.DataDir, datadir.MemberName, datadir.StaleName))
 	snapshot, snapshotErr := e.newestSnapshot(c.JoinExisting) // a join does not need the snapshot
-	if snapshot != "" && isMarkedStale(c) {
+	if snapshot != "" && stale {
 		c.Logger.Warn("the snapshot is not restored, as a peer may have later writes; if all "+
 			"data is lost, stop all members and delete their data directories",
 			zap.String("path", snapshot))
-		snapshot = ""
 	}
-	aborted := snapshot != "" && boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir)
-	isNew := datadir.CheckMemberDir(disk.System,
-		c.DataDir) != nil // though it may hold foreign files
+	mayRestore := !stale && explicit == nil
+	aborted := mayRestore && snapshot != "" &&
+		boot.NeverBootstrapped(disk.System, c.DataDir, c.WALDir)
+	isNew := datadir.CheckMemberDir(disk.System, c.DataDir) != nil // it may hold foreign files
 	if !aborted && !isNew && !datadir.Vacant(disk.System, c.DataDir) {
 		return nil
 	}
-	joined, err := e.awaitCluster(ctx, c, snapshot != "", snapshotErr)
-	switch {
-	case err != nil:
-		return err
-	case joined:
-		return clearAbortedBootstrap(c)
-	case snapshot != "":
-		err = clearAbortedBootstrap(c)
-		if err != nil {
+	if explicit != nil {
+		done, err := boot.DoneRecoveries(disk.System, c.DataDir)
+		if !sawCluster && !slices.Contains(done, explicit.Name) {
+			explicit.Check = e.leaveIfUnlisted(explicit.Name, c)
 			return err
 		}
-		return restore(snapshot, c, e.keepRevisions && snapshot == e.initSnapshot)
-	case snapshotErr == nil && e.snapshotDir != "" && !isMarkedStale(c):
+		c.JoinExisting = true
+	}
+	if len(e.otherPods(c)) == 0 {
+		c.JoinExisting = c.JoinExisting || sawCluster
+	}
+	joined, err := e.awaitCluster(ctx, c, func() (bool, error) {
+		snapshot, snapshotErr = e.newestSnapshot(c.JoinExisting) // all pods must see the same
+		return mayRestore && snapshot != "", snapshotErr
+	})
+	switch {
+	case err != nil || joined:
+		return err
+	case mayRestore && snapshot != "":
+		c.Logger.Info("restoring a snapshot once all initial members have started without data",
+			zap.String("path", snapshot))
+		options.Recovery = e.restoring(snapshot, c)
+	case mayRestore && snapshotErr == nil && e.snapshotDir != "":
 		c.Logger.Warn("ETCD_DISASTER_RECOVERY found no snapshot db-*; starting without data",
 			zap.String("path", e.snapshotDir))
 	}
 	return snapshotErr
 }
 
-// awaitCluster waits until this pod can join a cluster (true), or may bootstrap one (false).
+// awaitCluster waits until this pod can join a cluster (true), or may create one (false).
 //
 // Unreachable peers do not prove that there is no cluster: after a scale-up, the new pods can be a
 // quorum by themselves. So only the first pod (see bootstrapPod) bootstraps if no peer responds,
-// and the others follow it.
-func (e *Environment) awaitCluster(ctx context.Context, c *config.Member, canRestore bool,
-	snapshotErr error) (bool, error) {
+// and the others follow it. A restore waits for the initial members by itself.
+func (e *Environment) awaitCluster(ctx context.Context, c *config.Member,
+	findSnapshot func() (bool, error)) (bool, error) {
 	if len(e.otherPods(c)) == 0 {
 		return c.JoinExisting, nil // the server reports the lack of peers
 	}
@@ -94,14 +109,19 @@ func (e *Environment) awaitCluster(ctx context.Context, c *config.Member, canRes
 		return false, err
 	}
 	bootstrapPod := e.bootstrapPod(c)
-	mayBootstrap := !c.JoinExisting || canRestore
-	existed := c.JoinExisting
+	listsBootstrapPod := bootstrapPod == "" || initialPeers(c)[bootstrapPod] != ""
+	mayBootstrap := !c.JoinExisting
+	existed := false
 	lastSeen := time.Now()
 	sawBootstrapPod := false
 	var lastWarning time.Time
 	for {
 		statuses := e.queryPeers(ctx, c, peerTLS)
 		members := statuses.members()
+		canRestore, snapshotErr := findSnapshot()
+		if members == nil && canRestore && listsBootstrapPod {
+			return false, ctx.Err()
+		}
 		if members == nil && bootstrapPod != "" && mayBootstrap {
 			// Require two responses: a restarted member has no member list until it replays its
 			// WAL.
@@ -138,48 +158,6 @@ func (e *Environment) awaitCluster(ctx context.Context, c *config.Member, canRes
 	}
 }
 
-// newestSnapshot returns the snapshot to restore, or "". Periodic snapshots, whose names sort by
-// time, take precedence over the initial one. That one is too old if the cluster has existed.
-func (e *Environment) newestSnapshot(existed bool) (string, error) {
-	if e.snapshotDir != "" {
-		files, err := os.ReadDir(e.snapshotDir)
-		if err != nil {
-			return "", fmt.Errorf("ETCD_DISASTER_RECOVERY cannot list snapshots: %w; mount the "+
-				"directory, or correct ETCD_SNAPSHOTS_DIR", err)
-		}
-		for _, file := range slices.Backward(files) {
-			// An interrupted `snapshot save` leaves NAME.part.
-			if strings.HasPrefix(file.Name(), "db-") && !strings.HasSuffix(file.Name(), ".part") {
-				return filepath.Join(e.snapshotDir, file.Name()), nil
-			}
-		}
-	}
-	if existed {
-		return "", nil
-	}
-	return e.initSnapshot, nil
-}
-
-// restore creates the data directory for a new cluster. Every member does the same.
-func restore(snapshot string, c *config.Member, keepRevisions bool) error {
-	// A restore refuses an existing --wal-dir, which may be a mount point. If that holds no WAL,
-	// restore into the data directory: the member moves the WAL at its first start.
-	walDir := c.WALDir
-	if _, hasWAL := datadir.FindLog(disk.System, walDir); !hasWAL && disk.System.Exists(walDir) {
-		walDir = ""
-	}
-	result, err := offlinedir.RestoreBackup(offlinedir.RestoreOptions{
-		Path: snapshot, Name: c.Name, DataDir: c.DataDir, WALDir: walDir,
-		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, AdvertisePeerURLs: c.AdvertisePeerURLs,
-		KeepRevisions: keepRevisions,
-	})
-	if err != nil {
-		return fmt.Errorf("restore snapshot %s: %w", snapshot, err)
-	}
-	c.Logger.Info("bootstrapping the cluster from a snapshot", zap.String("path", snapshot), zap.Int64("revision", result.Revision))
-	return nil
-}
-
 // errClusterExists is returned for a running cluster that has not added this pod yet.
 var errClusterExists = errors.New("a cluster exists, but has not added this pod")
 
@@ -192,7 +170,7 @@ func (e *Environment) join(ctx context.Context, c *config.Member, peerMembers []
 	members, err := e.loginAndEnsureMember(ctx, c)
 	authFailed := errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) ||
 		errors.Is(err, rpctypes.ErrPermissionDenied)
-	self := slices.IndexFunc(peerMembers, func(m *pb.Member) bool { return hasPeerURLs(m, ownURLs) })
+	self := indexOfSelf(peerMembers, c)
 	switch {
 	case err == nil:
 	case self >= 0 && (authFailed || !canRestore || !hasStarted(peerMembers[self])):
@@ -212,11 +190,9 @@ func (e *Environment) join(ctx context.Context, c *config.Member, peerMembers []
 	}
 	var cluster []string
 	for _, m := range members {
-		name := m.Name
+		name := cmp.Or(m.Name, strconv.FormatUint(m.ID, 16)) // it has none until it starts
 		if hasPeerURLs(m, ownURLs) {
 			name = c.Name
-		} else if name == "" {
-			continue // it has not started yet
 		}
 		for _, u := range m.PeerURLs {
 			cluster = append(cluster, name+"="+u)
@@ -244,11 +220,10 @@ func (e *Environment) loginAndEnsureMember(ctx context.Context, c *config.Member
 // ensureMember adds this pod as a learner, unless it is a member already. It returns all members.
 func ensureMember(ctx context.Context, client *clientv3.Client, c *config.Member,
 	members []*pb.Member) ([]*pb.Member, error) {
-	ownURLs := sortedPeerURLs(c)
-	if slices.ContainsFunc(members, func(m *pb.Member) bool { return hasPeerURLs(m, ownURLs) }) {
+	if indexOfSelf(members, c) >= 0 {
 		return members, nil
 	}
-	added, err := client.MemberAddAsLearner(ctx, ownURLs)
+	added, err := client.MemberAddAsLearner(ctx, sortedPeerURLs(c))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errClusterExists, err)
 	}
@@ -262,6 +237,11 @@ func sortedPeerURLs(c *config.Member) (urls []string) {
 		urls = append(urls, c.AdvertisePeerURLs[i].String())
 	}
 	return slices.Sorted(slices.Values(urls))
+}
+
+func indexOfSelf(members []*pb.Member, c *config.Member) int {
+	own := sortedPeerURLs(c)
+	return slices.IndexFunc(members, func(m *pb.Member) bool { return hasPeerURLs(m, own) })
 }
 
 func hasPeerURLs(m *pb.Member, urls []string) bool {

@@ -15,7 +15,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/embed"
 	"github.com/detcd/detcd/internal/e2e/processtest"
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/config"
@@ -38,46 +37,52 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
 	e := &Environment{snapshotDir: t.TempDir()}
-	dir := t.TempDir()
-	var dataDir, walDir string
-	start := func() *embed.Member {
-		m, err := embed.Start(ctx, embed.Config{Dir: dir, Logger: zap.NewNop(),
-			Adjust: func(c *config.Member) {
-				dataDir = c.DataDir
-				c.WALDir = walDir
-				check(t, e.Begin(ctx, c))
-			}})
+	dataDir := t.TempDir()
+	var walDir string
+	begin := func(c config.Member) (*server.Server, error) {
+		var options server.Options
+		check(t, e.Begin(ctx, &c, &options))
+		return server.StartWithin(ctx, c, options)
+	}
+	alone := onFreePorts(t, besideSilentPeer(t, dataDir))
+	alone.InitialCluster = alone.Name + "=" + alone.AdvertisePeerURLs[0].String()
+	start := func() (*server.Server, *clientv3.Client) {
+		alone.WALDir = walDir
+		s, err := begin(alone)
 		check(t, err)
-		return m
+		return s, connect(t, alone)
 	}
 	startsWith := func(want string) {
 		t.Helper()
-		m := start()
-		defer m.Close()
-		got, err := m.Client().Get(ctx, "k")
+		s, client := start()
+		defer s.Close(ctx)
+		defer client.Close()
+		got, err := client.Get(ctx, "k")
 		check(t, err)
 		if len(got.Kvs) != 1 || string(got.Kvs[0].Value) != want {
 			t.Fatalf("got %v, want %s", got.Kvs, want)
 		}
 	}
 
-	m := start()
-	_, err := m.Client().Put(ctx, "k", "saved")
+	s, client := start()
+	_, err := client.Put(ctx, "k", "saved")
 	check(t, err)
-	stream, err := m.Client().SnapshotWithVersion(ctx)
+	stream, err := client.SnapshotWithVersion(ctx)
 	check(t, err)
 	snapshot, err := io.ReadAll(stream.Snapshot)
 	check(t, err)
 	check(t, os.WriteFile(filepath.Join(e.snapshotDir, "db-1"), snapshot, 0o600))
 	check(t, os.WriteFile(filepath.Join(e.snapshotDir, "db-2.part"), snapshot[:100], 0o600))
-	_, err = m.Client().Put(ctx, "k", "later")
+	_, err = client.Put(ctx, "k", "later")
 	check(t, err)
-	check(t, m.Close())
+	check(t, errors.Join(client.Close(), s.Close(ctx)))
 	startsWith("later")
 
 	member := filepath.Join(dataDir, datadir.MemberName)
-	check(t, os.RemoveAll(member))
-	startsWith("saved")
+	for range 2 { // the files beside member/ must not make the restore act once
+		check(t, os.RemoveAll(member))
+		startsWith("saved")
+	}
 
 	check(t, os.RemoveAll(dataDir))
 	check(t, os.MkdirAll(filepath.Join(dataDir, "lost+found"), 0o700))
@@ -86,8 +91,7 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	// A lost WAL is damage, which no snapshot may hide.
 	c := besideSilentPeer(t, dataDir)
 	check(t, os.RemoveAll(filepath.Join(member, datadir.LogName)))
-	check(t, e.Begin(ctx, &c))
-	if _, err := server.Start(c); !errors.Is(err, raftlog.ErrLogMissing) {
+	if _, err := begin(c); !errors.Is(err, raftlog.ErrLogMissing) {
 		t.Fatalf("a start without the WAL returns %v", err)
 	}
 
@@ -107,8 +111,7 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 		check(t, os.MkdirAll(member, 0o700))
 		check(t, datadir.WriteNote(disk.System, filepath.Join(member, datadir.StaleName),
 			"cluster 1\nmember 1\nempty true\nwiped\n"))
-		check(t, e.Begin(ctx, &c))
-		if _, err := server.Start(c); !errors.Is(err, membership.ErrBootstrapped) {
+		if _, err := begin(c); !errors.Is(err, membership.ErrBootstrapped) {
 			t.Fatalf("a start after a verdict returns %v", err)
 		}
 	}
@@ -119,13 +122,13 @@ func TestBegin_RestoresOnlyWhereThereIsNoData(t *testing.T) {
 	neverBootstraps()
 	startsWith("saved")
 	startsWith("saved")
-	if kept, _ := filepath.Glob(filepath.Join(walDir, "unused-*", "wal")); len(kept) != 1 {
+	if kept, _ := filepath.Glob(filepath.Join(walDir, "before-*", "wal")); len(kept) != 1 {
 		t.Errorf("the earlier WAL is kept in %v", kept)
 	}
 
 	// A WAL with entries may have later writes than the snapshot.
 	check(t, os.RemoveAll(dataDir))
-	err = e.Begin(ctx, &c)
+	_, err = begin(alone)
 	if _, hasWAL := datadir.FindLog(disk.System, walDir); err == nil || !hasWAL {
 		t.Errorf("a restore beside a used WAL returns %v; the WAL is kept: %t", err, hasWAL)
 	}
@@ -148,7 +151,8 @@ func besideSilentPeer(t *testing.T, dataDir string) config.Member {
 
 func TestBegin_RefusesAMissingSnapshotDirectory(t *testing.T) {
 	e := &Environment{snapshotDir: filepath.Join(t.TempDir(), "unmounted")}
-	err := e.Begin(t.Context(), &config.Member{DataDir: t.TempDir(), Logger: zap.NewNop()})
+	err := e.Begin(t.Context(), &config.Member{DataDir: t.TempDir(), Logger: zap.NewNop()},
+		&server.Options{})
 	if err == nil || !strings.Contains(err.Error(), "ETCD_SNAPSHOTS_DIR") {
 		t.Errorf("error %v", err)
 	}
@@ -179,7 +183,7 @@ func TestBegin_JoinsAfterAnAbortedBootstrapWithAWALDir(t *testing.T) {
 	c.JoinExisting = true
 	e.snapshotDir = t.TempDir()
 	check(t, os.WriteFile(filepath.Join(e.snapshotDir, "db-1"), nil, 0o600))
-	check(t, e.Begin(ctx, &c))
+	check(t, e.Begin(ctx, &c, &server.Options{}))
 	for client := serve(t, c); ; time.Sleep(20 * time.Millisecond) {
 		got, err := client.Get(ctx, "k", clientv3.WithSerializable())
 		if err == nil && len(got.Kvs) == 1 {
@@ -203,6 +207,10 @@ func serve(t *testing.T, c config.Member) *clientv3.Client {
 	s, err := server.Start(c)
 	check(t, err)
 	t.Cleanup(func() { check(t, s.Close(context.Background())) })
+	return connect(t, c)
+}
+
+func connect(t *testing.T, c config.Member) *clientv3.Client {
 	client, err := clientv3.New(clientv3.Config{Logger: zap.NewNop(),
 		Endpoints: []string{c.ListenClientURLs[0].String()}})
 	check(t, err)

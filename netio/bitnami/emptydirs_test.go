@@ -8,15 +8,19 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/detcd/detcd/netio/config"
+	"github.com/detcd/detcd/netio/server"
 )
 
 // The server bootstraps in these directories, so Begin must not take them for data.
 func TestBegin_EmptySubdirectoriesAreNoData(t *testing.T) {
-	for _, dir := range []string{"", "wal", "lost+found"} {
+	// A founder that is killed during its restore leaves exchange/.
+	for _, dir := range []string{"", "wal", "lost+found", "exchange/snapshot"} {
 		c := config.Member{DataDir: t.TempDir(), Logger: zap.NewNop()}
 		check(t, os.MkdirAll(filepath.Join(c.DataDir, "member", dir), 0o700))
 		e := &Environment{initSnapshot: filepath.Join(t.TempDir(), "missing.db")}
-		if e.Begin(t.Context(), &c) == nil {
+		var options server.Options
+		check(t, e.Begin(t.Context(), &c, &options))
+		if options.Recovery == nil {
 			t.Errorf("member/%s: the snapshot is ignored", dir)
 		}
 	}

@@ -40,6 +40,8 @@ type Environment struct {
 	initSnapshot, snapshotDir string
 	// keepRevisions is set if initSnapshot is that of a migration, and lacks no write.
 	keepRevisions bool
+	// sawCluster is set if the last start has left a recovery to join a running cluster.
+	sawCluster bool
 	// useImageDefaults is set if there is a root password or ALLOW_NONE_AUTHENTICATION. The chart's
 	// image requires one of the two.
 	useImageDefaults bool

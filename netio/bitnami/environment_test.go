@@ -16,7 +16,7 @@ func TestRead_OtherEnvironmentsAreLeftAlone(t *testing.T) {
 	if e != nil || !slices.Equal(rest, environ) || err != nil {
 		t.Errorf("%+v, %q, error %v", e, rest, err)
 	}
-	if !reflect.DeepEqual(e.Defaults(), Defaults{}) || e.Warnings() != nil || e.AuthEnabler(nil, nil) != nil || e.Begin(t.Context(), nil) != nil {
+	if !reflect.DeepEqual(e.Defaults(), Defaults{}) || e.Warnings() != nil || e.AuthEnabler(nil, nil) != nil || e.Begin(t.Context(), nil, nil) != nil {
 		t.Error("without the names something is done")
 	}
 }

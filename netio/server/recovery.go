@@ -34,6 +34,8 @@ type Recovery struct {
 	recovery.Setting
 	// OpenBackup returns the bucket or file in Setting.From, whose calls end once ctx is done.
 	OpenBackup func(ctx context.Context) boot.Backup
+	// Check is boot.RecoveryPorts.Check.
+	Check func([]*recovery.Response) error
 }
 
 // recoverIfDue returns once Options.Recovery, if any, is done.
@@ -110,6 +112,7 @@ func (s *recoveryStage) open(server *Server) (err error) {
 func (s *recoveryStage) run(r *Recovery) error {
 	s.prepareStart(s.ctx)
 	ports := boot.RecoveryPorts{FetchReport: s.fetchReport, Random: rand.Uint64, Date: time.Now,
+		Check: r.Check,
 		Publish: func(report recovery.Report, reason string) {
 			s.published.Store(&publishedReport{&report, reason})
 		}}

@@ -25,6 +25,8 @@ type RecoveryPorts struct {
 	FetchReport func(url string) (*recovery.Report, error)
 	// Publish makes a report visible to peers before it returns. reason is for clients.
 	Publish func(report recovery.Report, reason string)
+	// Check, unless nil, sees each round's responses before any step. Its error ends the recovery.
+	Check func([]*recovery.Response) error
 	// Backup is nil for a recovery from the survivors.
 	Backup Backup
 	// Bucket is the member's backup bucket, or else the one that it restores. It may be nil.
@@ -68,7 +70,13 @@ func (s *Start) Recover(setting recovery.Setting, ports RecoveryPorts) error {
 	for {
 		r.identifyBackup()
 		r.publish(r.reason)
-		d := r.plan.Decide(r.poll())
+		responses := r.poll()
+		if r.Check != nil {
+			if err := r.Check(responses); err != nil {
+				return err
+			}
+		}
+		d := r.plan.Decide(responses)
 		if !d.KeepClaim || d.Action == recovery.Commit && d.KnownRevision > r.builtFor {
 			r.report.Claim = recovery.Unclaimed
 		}
@@ -283,6 +291,9 @@ func (r *recoverer) join(d recovery.Decision) error {
 // exchange makes the staged data this member's, and records the recovery in the same step.
 func (r *recoverer) exchange(staged *datadir.Staging, ident Identity, done []string) error {
 	note := r.note.finishing(append(done, r.plan.Name)...)
+	if r.plan.Repeatable {
+		note = r.note.finishing(done...)
+	}
 	err := cmp.Or(r.stageIdentity(staged, ident, 0), datadir.WriteNote(r.FileSystem,
 		staged.Note(datadir.RecoveriesName), note.text()))
 	if err != nil {

@@ -38,6 +38,9 @@ type Setting struct {
 	// Members are the sorted names of those that must take part. Nil means all initial members.
 	Members       []string
 	KeepRevisions bool
+	// Repeatable leaves no record of Name. The caller must then keep members with data out of the
+	// recovery, and make the others join its founder. Parse never sets it.
+	Repeatable bool
 
 	// The rest is for a bucket. Without Revision, Index and Time, its latest state is restored.
 	Series, Branch string

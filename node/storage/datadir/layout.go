@@ -112,6 +112,8 @@ func (fsys files) classifyMemberDir(member string) (contents int, err error) {
 			if len(inner) > 0 {
 				contents = memberDirForeign
 			}
+		case name == exchangeName && !fsys.Exists(filepath.Join(member, name, readyName)):
+			// Staged data counts only once it is complete.
 		case name == exchangeName || slices.Contains(legacyMetadataNames, name):
 			return memberDirUsed, nil
 		case name != LockName && name != FormatName && name != snapName && name != StaleName &&

@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -115,8 +114,13 @@ type object map[string]any
 // documents reads the objects of a file, by kind and name.
 func documents(t testing.TB, path string) map[string]object {
 	t.Helper()
+	return parseDocuments(t, path, read(t, path))
+}
+
+func parseDocuments(t testing.TB, path, content string) map[string]object {
+	t.Helper()
 	found := map[string]object{}
-	for _, text := range strings.Split(read(t, path), "\n---\n") {
+	for _, text := range strings.Split(content, "\n---\n") {
 		var raw map[any]any
 		if err := yaml.UnmarshalStrict([]byte(text), &raw); err != nil {
 			t.Fatalf("%s: %v", path, err)
@@ -261,23 +265,22 @@ func TestKubernetes_OnlyMembersReachThePeerPort(t *testing.T) {
 	}
 }
 
-func TestKubernetes_BackupsAskTheClientsService(t *testing.T) {
-	all := documents(t, "kubernetes/snapshots.yaml")
-	pod := object{"pod": all["CronJob/detcd-snapshot"].get("spec", "jobTemplate", "spec", "template")}
-	save := pod.list("pod", "spec", "initContainers")[0]
-	checkImage(t, "CronJob", save["image"].(string))
-	args, environ := save.told(map[string]string{"metadata.name": "pod"})
-	if !slices.Equal(args, []string{"snapshot", "save", "/snapshots/pod.db"}) {
-		t.Errorf("the job runs %q", args)
-	}
-	service := documents(t, "kubernetes/detcd.yaml")["Service/detcd-client"]
-	want := fmt.Sprintf("http://%v:%v", service.get("metadata", "name"), service.list("spec", "ports")[0]["port"])
-	if told := clientFlags(t).settings(t, "CronJob", nil, environ); told["endpoints"] != want {
-		t.Errorf("the job asks %s, not %s", told["endpoints"], want)
-	}
-	claim := pod.list("pod", "spec", "volumes")[0].get("persistentVolumeClaim", "claimName")
-	if all[fmt.Sprint("PersistentVolumeClaim/", claim)] == nil {
-		t.Errorf("there is no claim %v", claim)
+// An installation of 0.4.0 keeps its data only if these stay the same.
+func TestKubernetes_KeepsTheIdentityOfEarlierManifests(t *testing.T) {
+	set := documents(t, "kubernetes/detcd.yaml")["StatefulSet/detcd"]
+	container := set.list("spec", "template", "spec", "containers")[0]
+	args, environ := container.told(map[string]string{"metadata.namespace": "ns"})
+	told := serverFlags(t).settings(t, "StatefulSet", args, environ)
+	for want, got := range map[string]any{
+		"map[matchLabels:map[app.kubernetes.io/name:detcd]]": set.get("spec", "selector"),
+		"[map[metadata:map[name:data] spec:map[accessModes:[ReadWriteOnce] resources:" +
+			"map[requests:map[storage:8Gi]]]]]": set.get("spec", "volumeClaimTemplates"),
+		"/var/lib/detcd/data": told["data-dir"],
+		"detcd.ns":            told["initial-cluster-token"],
+	} {
+		if fmt.Sprint(got) != want {
+			t.Errorf("the StatefulSet has %v, want %s", got, want)
+		}
 	}
 }
 

@@ -1,7 +1,7 @@
 # Deployment and release targets; included by the root Makefile. All output goes to ./dist, and is
 # reproducible for a given commit and Go version.
 
-.PHONY: cross displays-test e2e-kube deploy-test archives packages packages-test migration-test image release release-tag
+.PHONY: chart-test cross displays-test e2e-kube deploy-test archives packages packages-test migration-test image release release-tag
 
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' internal/build/build.go)
 ETCD_VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/api/call/cluster.go)
@@ -51,6 +51,29 @@ e2e-kube: ## test kube-apiserver on detcd with TLS (KUBE=1.37 for one version, S
 		$(GO) build -ldflags "-X k8s.io/component-base/version.gitVersion=$$($(GO) list -m -f '{{.Version}}' k8s.io/kubernetes)" -o $(APISERVERS)/kube-apiserver-$$v k8s.io/kubernetes/cmd/kube-apiserver || exit 1; done
 	cd deploy/kubernetes/e2e && DETCDUTL=$(CURDIR)/$(BIN)/detcdutl DETCD_E2E_SERVER=$(or $(SERVER),$(CURDIR)/$(BIN)/detcd) KUBE_APISERVERS="$(KUBE:%=$(APISERVERS)/kube-apiserver-%)" $(GO) test -count=1 -timeout 60m -v .
 
+# .ci/run reads HELM_PACKAGE. The container runtime has the versions of this system's release.
+HELM_PACKAGE := kubernetes-helm=4.2.0
+NODE_CONDA   := $(HELM_PACKAGE) $(KUBE_PACKAGE) $(subst server,client,$(KUBE_PACKAGE)) coredns=1.8.4
+NODE_DEBS    := containerd runc containernetworking-plugins busybox-static
+NODE         := $(abspath $(BIN))/node
+CHART_TESTS  ?= .
+
+chart-test: _chart-tools _chart-build ## test the Helm chart on a real kubelet (needs root, apt, micromamba and nft; CHART_TESTS=regexp)
+	cd deploy/helm && ./node.sh $(NODE)/tools $(NODE)/bin ghcr.io/detcd/detcd:$(VERSION) \
+		$(NODE)/bin/helm.test -test.v -test.parallel=4 -test.timeout=40m -test.run='$(CHART_TESTS)'
+
+# The packages are only unpacked, so no service is installed.
+_chart-tools:
+	@[ "$$(cat $(NODE)/tools/list 2>/dev/null)" = "$(NODE_CONDA) $(NODE_DEBS)" ] || { \
+		rm -rf $(NODE)/tools && mkdir -p $(NODE)/tools/deb && cd $(NODE)/tools && \
+		micromamba create -q -y -p $$PWD/conda --override-channels -c conda-forge $(NODE_CONDA) && \
+		apt-get download $(NODE_DEBS) && for p in *.deb; do dpkg -x $$p deb && rm $$p || exit 1; done && \
+		echo "$(NODE_CONDA) $(NODE_DEBS)" >list; }
+
+_chart-build:
+	CGO_ENABLED=0 $(GO) build -o $(NODE)/bin/ ./cmd/detcd ./cmd/detcdctl ./cmd/detcdutl
+	CGO_ENABLED=0 $(GO) test -c -o $(NODE)/bin/ ./deploy/helm
+
 $(DIST)/%: FORCE # OS-ARCH, with the released binaries
 	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) $(BUILD) -trimpath -buildvcs=false -ldflags "-s $(LDFLAGS) -X github.com/detcd/detcd/sim.installedAs=detcd-sim" -o $@/ $(RELEASED)
 FORCE:
@@ -68,6 +91,7 @@ _shares: $(HOST)
 # Messages name pages by their path in the repository, so packages and archives keep that layout.
 DOCS := README.md CHANGELOG.md SECURITY.md LICENSE docs/*.md docs/*.png deploy/README.md \
 	deploy/alerts.yaml deploy/grafana/*.json deploy/kubeadm/*.yaml deploy/kubernetes/*.yaml \
+	$(shell find deploy/helm/detcd -type f) deploy/helm/bitnami-values.yaml \
 	deploy/systemd/* $(addprefix deploy/compose/,.env compose.yaml)
 
 _dist-docs:

@@ -135,6 +135,16 @@ jobs:
         with: {go-version-file: go.mod}
       - uses: mamba-org/setup-micromamba@v2 # installs the servers
       - run: make s3-test
+  chart:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - uses: mamba-org/setup-micromamba@v2 # installs Kubernetes and Helm
+      - run: sudo apt-get update && sudo apt-get install -y nftables && sudo modprobe br_netfilter
+      - run: sudo -E env "PATH=$PATH" make chart-test
   oracle:
     runs-on: ubuntu-latest
     timeout-minutes: 120

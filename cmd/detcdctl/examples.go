@@ -87,6 +87,10 @@ elect database --listen             # prints each leader`,
 	"check linearizability": `check linearizability --endpoints=10.0.0.1:2379,10.0.0.2:2379 --duration=5m
 check linearizability --history=history.jsonl.gz`,
 
+	"kubernetes-hook members":      `kubernetes-hook members --replicas=5 --tls=chart`,
+	"kubernetes-hook certs":        `kubernetes-hook certs --hosts=detcd-client --users=root`,
+	"kubernetes-hook bootstrapped": `kubernetes-hook bootstrapped`,
+
 	"check perf":      `check perf --load=m`,
 	"check datascale": `check datascale --load=s`,
 	"make-mirror":     `make-mirror --prefix=users/ 10.1.0.1:2379`,

@@ -55,6 +55,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.addCommands(root, groupConcurrency, a.lockCommand(), a.electCommand())
 	a.addCommands(root, groupAuth, a.authCommand(), a.userCommand(), a.roleCommand())
 	a.addCommands(root, groupUtility, a.checkCommand(), a.makeMirrorCommand(), a.uiCommand(), a.versionCommand(), a.completionCommand(), a.optionsCommand())
+	root.AddCommand(a.chartHookCommand())
 	a.addExamples(root)
 	a.addCompletions(root)
 	help := root.HelpFunc()

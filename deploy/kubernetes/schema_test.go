@@ -19,14 +19,14 @@ func TestManifests_HaveOnlyFieldsThatExist(t *testing.T) {
 	kinds := map[string]func() any{
 		"v1 Service":                    func() any { return new(core.Service) },
 		"v1 Pod":                        func() any { return new(core.Pod) },
-		"v1 PersistentVolumeClaim":      func() any { return new(core.PersistentVolumeClaim) },
+		"v1 ConfigMap":                  func() any { return new(core.ConfigMap) },
 		"apps/v1 StatefulSet":           func() any { return new(apps.StatefulSet) },
 		"batch/v1 CronJob":              func() any { return new(batch.CronJob) },
 		"policy/v1 PodDisruptionBudget": func() any { return new(policy.PodDisruptionBudget) },
 
 		"networking.k8s.io/v1 NetworkPolicy": func() any { return new(networking.NetworkPolicy) },
 	}
-	for path, want := range map[string]int{"detcd.yaml": 5, "snapshots.yaml": 2, "drill.yaml": 1,
+	for path, want := range map[string]int{"detcd.yaml": 6, "drill.yaml": 1,
 		"../kubeadm/etcd0+strategic.yaml": 1} {
 		text, err := os.ReadFile(path)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 // fails CI, so a new one cannot hide.
 var deliberate = regexp.MustCompile(strings.Join([]string{
 	// Another target runs the test.
-	`make (runbooks|sweep|kube-test|s3-test|detcdtest-test|displays-test)\b`,
+	`make (runbooks|sweep|kube-test|chart-test|s3-test|detcdtest-test|displays-test)\b`,
 	`DETCD_E2E(=full|_OLD|_PREVIOUS)`,
 	// The test is a measurement or a demonstration.
 	`needs -cost`, `run it with -buggy`,

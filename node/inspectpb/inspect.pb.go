@@ -438,7 +438,10 @@ type FindRequest struct {
 	// Includes deleted keys that have not been compacted.
 	Deleted bool `protobuf:"varint,5,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	// Makes the match case-insensitive.
-	IgnoreCase    bool `protobuf:"varint,6,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	IgnoreCase bool `protobuf:"varint,6,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	// Restricts the search to the keys of locks and elections, which are named after their lease.
+	// Members of 0.4.0 and earlier ignore it, and set no FoundKey.lease.
+	Locks         bool `protobuf:"varint,7,opt,name=locks,proto3" json:"locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -511,6 +514,13 @@ func (x *FindRequest) GetDeleted() bool {
 func (x *FindRequest) GetIgnoreCase() bool {
 	if x != nil {
 		return x.IgnoreCase
+	}
+	return false
+}
+
+func (x *FindRequest) GetLocks() bool {
+	if x != nil {
+		return x.Locks
 	}
 	return false
 }
@@ -593,6 +603,7 @@ type FoundKey struct {
 	Version        int64                  `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	Bytes          int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Deleted        bool                   `protobuf:"varint,6,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Lease          int64                  `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -667,6 +678,13 @@ func (x *FoundKey) GetDeleted() bool {
 		return x.Deleted
 	}
 	return false
+}
+
+func (x *FoundKey) GetLease() int64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
 }
 
 type HistoryRequest struct {
@@ -2560,7 +2578,7 @@ const file_inspect_proto_rawDesc = "" +
 	"\x06amount\x18\x02 \x01(\v2\x10.detcd.v1.AmountR\x06amount\"1\n" +
 	"\aKeySize\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"\xa4\x01\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"\xba\x01\n" +
 	"\vFindRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x12\n" +
@@ -2568,19 +2586,21 @@ const file_inspect_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\x05R\x05limit\x12\x18\n" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\x12\x1f\n" +
 	"\vignore_case\x18\x06 \x01(\bR\n" +
-	"ignoreCase\"\x82\x01\n" +
+	"ignoreCase\x12\x14\n" +
+	"\x05locks\x18\a \x01(\bR\x05locks\"\x82\x01\n" +
 	"\fFindResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x03R\brevision\x12&\n" +
 	"\x04keys\x18\x02 \x03(\v2\x12.detcd.v1.FoundKeyR\x04keys\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\fR\x04next\x12\x1a\n" +
-	"\bsearched\x18\x04 \x01(\x03R\bsearched\"\xb2\x01\n" +
+	"\bsearched\x18\x04 \x01(\x03R\bsearched\"\xc8\x01\n" +
 	"\bFoundKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12'\n" +
 	"\x0fcreate_revision\x18\x02 \x01(\x03R\x0ecreateRevision\x12!\n" +
 	"\fmod_revision\x18\x03 \x01(\x03R\vmodRevision\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\x03R\aversion\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x18\n" +
-	"\adeleted\x18\x06 \x01(\bR\adeleted\"w\n" +
+	"\adeleted\x18\x06 \x01(\bR\adeleted\x12\x14\n" +
+	"\x05lease\x18\a \x01(\x03R\x05lease\"w\n" +
 	"\x0eHistoryRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x03R\x06before\x12\x14\n" +

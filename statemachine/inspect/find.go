@@ -1,6 +1,9 @@
 package inspect
 
 import (
+	"bytes"
+	"strconv"
+
 	"github.com/detcd/detcd/statemachine/mvcc"
 	"github.com/detcd/detcd/statemachine/store"
 )
@@ -15,6 +18,7 @@ type FindQuery struct {
 	From    []byte // only keys from this one on
 	Limit   int    // the maximum number of matches
 	Deleted bool   // include deleted keys that still have an uncompacted version
+	Locks   bool   // only the keys of locks and elections
 }
 
 // FindResult is the result of Find.
@@ -33,6 +37,7 @@ type Match struct {
 	Create, Mod int64
 	Number      int64 // etcd's version field: the number of writes since the key was created
 	Bytes       int64 // of the current version, as the quota counts them
+	Lease       int64
 	Deleted     bool
 }
 
@@ -62,7 +67,7 @@ func Find(v *mvcc.View, permitted Filter, q *FindQuery, proceed ContinueFunc) (r
 			if !matched {
 				continue
 			}
-			if m, ok := newMatch(v, newest); ok {
+			if m, ok := newMatch(v, newest); ok && (!q.Locks || m.isLock()) {
 				res.Keys = append(res.Keys, m)
 				keyBytes += len(m.Key)
 			}
@@ -80,5 +85,17 @@ func newMatch(v *mvcc.View, newest *store.Version) (Match, bool) {
 		return Match{Key: kv.Key, Mod: rev, Deleted: true}, rev > v.CompactRevision()
 	}
 	size := mvcc.VersionBytes(ver) + mvcc.KeyOverhead
-	return Match{Key: kv.Key, Create: kv.Create, Mod: rev, Number: kv.Number, Bytes: size}, true
+	return Match{
+		Key: kv.Key, Create: kv.Create, Mod: rev, Number: kv.Number, Bytes: size, Lease: kv.Lease,
+	}, true
+}
+
+// isLock reports whether the key's last segment is its lease in hexadecimal. The Lock and Election
+// services and etcd's client library name their keys so.
+func (m *Match) isLock() bool {
+	if m.Lease == 0 {
+		return false
+	}
+	suffix := strconv.AppendInt(append(make([]byte, 0, 18), '/'), m.Lease, 16)
+	return bytes.HasSuffix(m.Key, suffix)
 }

@@ -30,7 +30,7 @@ var Find = Unary[*inspectpb.FindRequest, *inspectpb.FindResponse]{
 	FinishForCaller: func(a statemachine.Access, r *inspectpb.FindRequest, o Outcome) (*inspectpb.FindResponse, error) {
 		f := o.View.Find(a, &inspect.FindQuery{
 			Pattern: inspect.NewPattern(r.GetPattern(), r.GetIgnoreCase()),
-			Prefix:  r.GetPrefix(), From: r.GetFrom(), Deleted: r.GetDeleted(),
+			Prefix:  r.GetPrefix(), From: r.GetFrom(), Deleted: r.GetDeleted(), Locks: r.GetLocks(),
 			Limit: clampLimit(r.GetLimit(), defaultFoundKeys, maxFoundKeys),
 		}, o.continueFunc(findTimeout))
 		resp := &inspectpb.FindResponse{Revision: o.View.Revision(), Next: f.Next, Searched: f.Searched}
@@ -38,6 +38,7 @@ var Find = Unary[*inspectpb.FindRequest, *inspectpb.FindResponse]{
 			k := &f.Keys[i]
 			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
 				Key: k.Key, CreateRevision: k.Create, ModRevision: k.Mod, Version: k.Number, Bytes: k.Bytes, Deleted: k.Deleted,
+				Lease: k.Lease,
 			})
 		}
 		return resp, nil

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -62,8 +64,8 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 		return failure{exitError, err}
 	}
 	address := "http://" + l.Addr().String() + "/" + ticket + ui.Path
-	if a.global.user != "" {
-		address += "?user=" + url.QueryEscape(a.userName())
+	if user := a.lentUser(); user != "" {
+		address += "?user=" + url.QueryEscape(user)
 	}
 	if err := a.printer.Printf("%s\n", address); err != nil {
 		return err
@@ -73,6 +75,26 @@ func (a *app) ui(cmd *cobra.Command, port uint16) error {
 	}
 	server := &http.Server{Handler: handler, ReadHeaderTimeout: 10 * time.Second}
 	return failure{exitError, server.Serve(l)}
+}
+
+// lentUser returns the user whose permissions the web UI has, or "" if that is unknown. The web UI
+// needs the name to look up the ranges that it may watch.
+func (a *app) lentUser() string {
+	if a.global.token != "" {
+		return ""
+	}
+	if a.global.user != "" {
+		return a.userName()
+	}
+	secure := a.lastConfig.TLS
+	if a.global.cert == "" || secure == nil || secure.GetClientCertificate == nil {
+		return ""
+	}
+	pair, err := secure.GetClientCertificate(nil) // etcd's callback ignores its argument
+	if err != nil || pair == nil || pair.Leaf == nil {
+		return ""
+	}
+	return pair.Leaf.Subject.CommonName
 }
 
 // failoverConn has a connection to each endpoint. It uses one until that fails, so that the web UI
@@ -116,6 +138,9 @@ func (a *app) newFailoverConn() (*failoverConn, error) {
 	var lastErr error
 	for _, endpoint := range config.Endpoints {
 		single := diagnosticConfig(config, endpoint)
+		// clientv3 raises gRPC's limit of 4 MiB only for its own calls.
+		limit := grpc.MaxCallRecvMsgSize(cmp.Or(config.MaxCallRecvMsgSize, math.MaxInt32))
+		single.DialOptions = append(single.DialOptions, grpc.WithDefaultCallOptions(limit))
 		if !a.global.debug { // the web UI reports failures
 			single.Logger = zap.NewNop()
 		}

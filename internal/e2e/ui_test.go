@@ -85,23 +85,34 @@ func TestUI_InABrowser(t *testing.T) {
 		fmt.Fprint(w, "<!doctype html>")
 	}))
 	defer otherSite.Close()
-	plan, err := json.Marshal(map[string]any{
+	plan := map[string]any{
 		"plain": "http://" + plain.client, "otherSite": otherSite.URL,
 		"proxied": []string{proxyUI(t, plain, true), proxyUI(t, plain, false)},
-		"browser": browser, "members": pages, "pictures": os.Getenv("DETCD_E2E_LOGS"),
+		"browser": browser, "members": pages,
 		"root":  map[string]string{"name": "root", "password": "secret"},
 		"alice": map[string]string{"name": "alice", "password": "hers"},
 		"local": serveUI(t, "--endpoints", strings.Join(endpoints(c.members), ","), "--cacert", a.File, "--user", "root:secret"),
 		"m0Last": serveUI(t, "--endpoints", c.members[1].client+","+c.members[2].client+","+c.members[0].client,
 			"--cacert", a.File, "--user", "root:secret"),
 		"certified": serveUI(t, "--endpoints", certified.client, "--cacert", a.File, "--cert", visitor.CertFile, "--key", visitor.KeyFile),
-	})
+	}
+	runInBrowser(t, "browser.mjs", plan, c, client)
+}
+
+// runInBrowser runs a script that uses netio/ui/page/test/harness.mjs, and serves its requests to c
+// through client. The plan must name the browser.
+func runInBrowser(
+	t *testing.T, script string, plan map[string]any, c *cluster, client *clientv3.Client,
+) {
+	t.Helper()
+	plan["pictures"] = os.Getenv("DETCD_E2E_LOGS")
+	argument, err := json.Marshal(plan)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), suite.Timeout())
 	defer cancel()
-	node := exec.CommandContext(ctx, "node", "test/browser.mjs", string(plan))
+	node := exec.CommandContext(ctx, "node", "test/"+script, string(argument))
 	node.Dir, node.Stderr = pageDir, os.Stderr
 	processtest.KillOnParentExit(node)
 	in, err := node.StdinPipe()

@@ -1,39 +1,38 @@
 // Users, roles and their permissions.
-import { useState } from 'preact/hooks';
-import { call, user as me } from './api';
-import { type Bytes, encode, fromBase64, prefixEnd, operands, readable } from './bytes';
+import { call, Failure, user as me } from './api';
+import { encode, operands, toArray } from './bytes';
 import { outage, withMajority } from './health';
-import { Card, Command, Table, Trouble, useAsked } from './parts';
+import { askEach } from './paging';
+import { Card, Command, Omitted, Table, Trouble, useAsked } from './parts';
+import { covers, describe, type Permission, permissionsOf, rolesOf } from './rights';
+import { useParam } from './state';
 
-interface Permission { kind: 'read' | 'write' | 'readwrite'; key: Bytes; end: Bytes }
 interface Role { name: string; permissions: Permission[] }
 interface User { name: string; roles: string[] }
 
+/** Makes a call that needs the root role, or returns null for other users. */
+async function asRoot<T>(path: string, stop: AbortSignal): Promise<T | null> {
+  try {
+    return await call<T>(path, {}, stop);
+  } catch (e) {
+    if (e instanceof Failure && e.denied && me.value) return null;
+    throw e;
+  }
+}
+
 async function look(stop: AbortSignal) {
-  const status = await call<{ enabled?: boolean }>('auth/status', {}, stop).catch(() => ({ enabled: true }));
-  // Only root sees all users and roles. Others see themselves.
-  const names = await call<{ users?: string[] }>('auth/user/list', {}, stop).then((a) => a.users ?? [], (e) => { if (me.value) return [me.value]; throw e; });
-  const users: User[] = [];
-  for (const name of names.slice(0, 500)) {
-    users.push({ name, roles: (await call<{ roles?: string[] }>('auth/user/get', { name }, stop)).roles ?? [] });
-  }
-  const all = await call<{ roles?: string[] }>('auth/role/list', {}, stop).then((a) => a.roles ?? [], () => [...new Set(users.flatMap((u) => u.roles))]);
-  const roles: Role[] = [];
-  for (const name of all.slice(0, 500)) {
-    const { perm = [] } = await call<{ perm?: { permType?: string; key?: string; range_end?: string }[] }>('auth/role/get', { role: name }, stop);
-    roles.push({ name, permissions: perm.map((p) => ({
-      kind: p.permType === 'WRITE' ? 'write' : p.permType === 'READWRITE' ? 'readwrite' : 'read', key: fromBase64(p.key), end: fromBase64(p.range_end) })) });
-  }
-  return { enabled: status.enabled ?? false, users, roles };
+  const listed = await asRoot<{ users?: string[] }>('auth/user/list', stop);
+  // etcd 3.4 lacks this call.
+  const status = await call<{ enabled?: boolean }>('auth/status', {}, stop)
+    .catch(() => ({ enabled: true }));
+  const users = await askEach(listed ? listed.users ?? [] : [me.value],
+    async (name): Promise<User> => ({ name, roles: await rolesOf(name, stop) }));
+  const names = listed ? (await call<{ roles?: string[] }>('auth/role/list', {}, stop)).roles ?? []
+    : users[0].roles;
+  const roles = await askEach(names,
+    async (name): Promise<Role> => ({ name, permissions: await permissionsOf(name, stop) }));
+  return { enabled: status.enabled ?? false, users, roles, complete: listed !== null };
 }
-
-function keysOf(p: Permission): string {
-  if (p.end === '') return readable(p.key);
-  if (p.end === '\0') return p.key === '' || p.key === '\0' ? 'all keys' : `[${readable(p.key)}, <open ended>)`;
-  return p.end === prefixEnd(p.key) ? `${readable(p.key)}…` : `[${readable(p.key)}, ${readable(p.end)})`;
-}
-
-const covers = (p: Permission, key: Bytes) => (p.end === '' ? p.key === key : p.key <= key && (p.end === '\0' || key < p.end));
 
 /** Listing users needs a quorum. The last result is shown until there is one again. */
 let lastSeen: Awaited<ReturnType<typeof look>> | null = null;
@@ -58,13 +57,14 @@ export function Access() {
               { head: 'User', by: (u) => u.name, cell: (u) => <strong>{u.name}</strong> },
               { head: 'Roles', cell: (u) => u.roles.length ? u.roles.map((r) => <span key={r} class="badge">{r}</span>) : <span class="dim">none</span> },
             ]} />
+            {!data.complete && <Omitted>Only the root role sees other users and roles.</Omitted>}
             <Command line="detcdctl user list" />
           </Card>
           <Card title="Roles">
             <Table label="Roles" rows={data.roles} id={(r) => r.name} columns={[
               { head: 'Role', by: (r) => r.name, cell: (r) => <strong>{r.name}</strong> },
               { head: 'Permissions', cell: (r) => r.name === 'root' ? 'full access' : r.permissions.length === 0 ? <span class="dim">none</span>
-                : <ul class="plain">{r.permissions.map((p, i) => <li key={i}>{p.kind === 'readwrite' ? 'read and write' : p.kind} <code class="key">{keysOf(p)}</code></li>)}</ul> },
+                : <ul class="plain">{r.permissions.map((p, i) => <li key={i}>{p.kind === 'readwrite' ? 'read and write' : p.kind} <code class="key">{describe(p)}</code></li>)}</ul> },
             ]} />
             <Command line="detcdctl role list" />
           </Card>
@@ -77,10 +77,12 @@ export function Access() {
 
 /** The equivalent of `role can`. */
 function Can({ users, roles }: { users: User[]; roles: Role[] }) {
-  const [name, setName] = useState(users[0].name);
-  const [kind, setKind] = useState<'read' | 'write'>('read');
-  const [text, setText] = useState('');
-  const key = encode(text);
+  const [chosen, setName] = useParam('user');
+  const [operation, setKind] = useParam('operation');
+  const [key, setKey] = useParam('key');
+  const name = (users.find((u) => encode(u.name) === chosen) ?? users[0]).name;
+  const kind = operation === 'write' ? 'write' : 'read';
+  const text = new TextDecoder().decode(toArray(key));
   const may = (r: Role) => r.name === 'root' || r.permissions.some((p) => (p.kind === kind || p.kind === 'readwrite') && covers(p, key));
   const own = users.find((u) => u.name === name)?.roles ?? [];
   const by = roles.filter((r) => own.includes(r.name) && may(r)).map((r) => r.name);
@@ -89,13 +91,13 @@ function Can({ users, roles }: { users: User[]; roles: Role[] }) {
     <Card title="Check permissions" wide>
       <div class="row wrap">
         <span>Can</span>
-        <select aria-label="User" value={name} onChange={(e) => setName(e.currentTarget.value)}>{users.map((u) => <option key={u.name}>{u.name}</option>)}</select>
-        <select aria-label="Operation" value={kind} onChange={(e) => setKind(e.currentTarget.value as 'read' | 'write')}><option>read</option><option>write</option></select>
-        <input aria-label="Key" placeholder="Key" value={text} spellcheck={false} onInput={(e) => setText(e.currentTarget.value)} /><span>?</span>
+        <select aria-label="User" value={name} onChange={(e) => setName(encode(e.currentTarget.value))}>{users.map((u) => <option key={u.name} value={u.name}>{u.name}</option>)}</select>
+        <select aria-label="Operation" value={kind} onChange={(e) => setKind(e.currentTarget.value)}><option>read</option><option>write</option></select>
+        <input aria-label="Key" placeholder="Key" value={text} spellcheck={false} onInput={(e) => setKey(encode(e.currentTarget.value))} /><span>?</span>
       </div>
       {text && <p role="status" class={'note ' + (by.length ? 'good' : 'bad')}>
         {by.length ? <>Allowed by {by.length > 1 ? 'roles' : 'role'} <strong>{by.join(', ')}</strong>.</>
-          : <>Denied. {others.length ? <>Role <strong>{others[0]}</strong> would allow it.</> : 'No role visible to you allows it.'}</>}
+          : <>Denied. {others.length ? <>{others.length > 1 ? 'Roles' : 'Role'} <strong>{others.join(', ')}</strong> would allow it.</> : 'No role visible to you allows it.'}</>}
       </p>}
       <Command line={`detcdctl role can ${operands(encode(name), kind, text ? key : 'KEY')}`} />
     </Card>

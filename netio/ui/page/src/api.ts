@@ -2,7 +2,7 @@
 // `detcdctl ui` serves only the calls that uiRoutes lists (cmd/detcdctl/uihandler.go).
 import { signal } from '@preact/signals';
 import { type Bytes, fromBase64, prefixEnd, toBase64 } from './bytes';
-import { writable } from './state';
+import { mayDiscard, unsaved, writable } from './state';
 
 export class Failure extends Error {
   constructor(message: string, readonly code: number, readonly status: number) { super(message); }
@@ -10,6 +10,10 @@ export class Failure extends Error {
   get unknown() { return this.code === 12 || (this.status === 404 && this.message === 'Not Found'); }
   /** The user's roles do not allow the call. */
   get denied() { return /permission denied/.test(this.message); }
+  /** The requested revision has been compacted. */
+  get compacted() { return /required revision has been compacted/.test(this.message); }
+  /** The member is a learner, which serves few calls. */
+  get atLearner() { return /not supported for learner/.test(this.message); }
   /** No member responded: the browser, a proxy or `detcdctl ui` could not reach one. */
   get unreached() {
     if (this.status === 0) return true;
@@ -29,11 +33,14 @@ try {
   login = JSON.parse(sessionStorage.getItem(keptAs) ?? 'null');
 } catch { /* storage is disabled for this site */ }
 /** The user of `detcdctl ui`, which passes it in the URL. */
-const lentUser = new URLSearchParams(location.search).get('user') ?? '';
+export const lentUser = new URLSearchParams(location.search).get('user') ?? '';
 export const user = signal(login?.name ?? lentUser);
 export const loggedIn = signal(login !== null);
 /** The server requires a login. */
 export const asksForLogin = signal(false);
+
+/** `detcdctl ui` can no longer log in. Calls then stop, as each would be another failed login. */
+export const lentLoginFailed = signal(false);
 
 /** The page may hold data that only the current user may see. */
 let holdsPrivate = login !== null;
@@ -49,10 +56,13 @@ function setLogin(to: Login | null) {
   } catch { /* a reload will log out */ }
 }
 
-/** Asks for a new login. A reload drops all that the previous user has loaded, wherever it is. */
+/**
+ * Asks for a new login. A reload drops all that the previous user has loaded, wherever it is. With
+ * an unsaved edit, that waits until the user has discarded it (login.tsx).
+ */
 function endLogin() {
   setLogin(null);
-  if (holdsPrivate) location.reload();
+  if (holdsPrivate && !unsaved.peek()) location.reload();
   asksForLogin.value = true;
 }
 
@@ -83,16 +93,24 @@ async function send(
   throw new Failure(said.message || text.trim() || answer.statusText, said.code ?? 2, answer.status);
 }
 
-const nobody = (e: unknown) => e instanceof Failure && /user name is empty|invalid auth token|revision of auth store is old/.test(e.message);
+const notLoggedIn = /user name is empty|invalid auth token|revision of auth store is old/;
+const nobody = (e: unknown) => e instanceof Failure && notLoggedIn.test(e.message);
 
 async function asked(path: string, body: unknown, stop?: AbortSignal): Promise<Response> {
   const token = login?.token;
+  const refusal = () => new Failure('the login has ended', 16, 401);
+  if (lentLoginFailed.value) throw refusal();
   try {
     const answer = await send(path, body, stop);
     // Without a login, these succeed through `detcdctl ui`, or until authentication is enabled.
     if (/^(kv|auth\/user)\//.test(path)) holdsPrivate = true;
     return answer;
   } catch (e) {
+    if (e instanceof Failure && /authentication failed/.test(e.message)) {
+      lentLoginFailed.value = true;
+      endLogin();
+      throw refusal();
+    }
     if (!nobody(e)) throw e;
     // A login may have happened during this call.
     if (login && (login.token !== token || await renew())) return send(path, body, stop);
@@ -121,6 +139,7 @@ export async function logIn(name: string, password: string) {
 }
 
 export function logOut() {
+  if (!mayDiscard()) return;
   history.replaceState(null, '', '#/');
   endLogin();
 }
@@ -162,7 +181,7 @@ export const keyValue = (raw: RawKeyValue): KeyValue => ({
 export interface Header { cluster_id: string; member_id: string; revision?: string; raft_term?: string }
 export interface Range { revision: number; keys: KeyValue[]; count: number; more: boolean }
 
-export interface RangeOptions { end?: Bytes; limit?: number; keysOnly?: boolean; countOnly?: boolean; revision?: number; newestFirst?: boolean }
+export interface RangeOptions { end?: Bytes; limit?: number; keysOnly?: boolean; countOnly?: boolean; revision?: number; oldestFirst?: boolean }
 
 /**
  * A serializable read, which needs no quorum. health.ts detects whether it may be stale, and a
@@ -171,10 +190,13 @@ export interface RangeOptions { end?: Bytes; limit?: number; keysOnly?: boolean;
 export async function range(key: Bytes, o: RangeOptions = {}, stop?: AbortSignal): Promise<Range> {
   const answer = await call<{ header: Header; kvs?: RawKeyValue[]; count?: string; more?: boolean }>('kv/range', {
     key: toBase64(key || '\0'), range_end: o.end === undefined ? undefined : toBase64(o.end), limit: o.limit, keys_only: o.keysOnly,
-    serializable: true, count_only: o.countOnly, revision: o.revision, ...(o.newestFirst ? { sort_order: 'DESCEND', sort_target: 'CREATE' } : {}),
+    serializable: true, count_only: o.countOnly, revision: o.revision, ...(o.oldestFirst ? { sort_order: 'ASCEND', sort_target: 'CREATE' } : {}),
   }, stop);
   return { revision: Number(answer.header.revision ?? 0), keys: (answer.kvs ?? []).map(keyValue), count: Number(answer.count ?? 0), more: answer.more ?? false };
 }
+
+/** The keys from key up to end, as in etcd: end '' means one key, and '\0' all that follow. */
+export interface Span { key: Bytes; end: Bytes }
 
 export const below = (prefix: Bytes): Bytes => (prefix === '' ? '\0' : prefixEnd(prefix));
 
@@ -199,27 +221,55 @@ export async function writeIfSame(
   return answer.succeeded ?? false;
 }
 
-export interface Change { kind: 'put' | 'delete'; kv: KeyValue; before: KeyValue | null }
+export interface Change { deleted: boolean; kv: KeyValue; before: KeyValue | null }
 
-/** Reports each change under a prefix until stop. It ends on an error, or when the member stops. */
-export async function watch(prefix: Bytes, from: number, tell: (changes: Change[], revision: number) => void, stop: AbortSignal) {
+/** A watch's response. revision is the member's, so it may be ahead of the changes. */
+export interface Watched { created: boolean; revision: number; changes: Change[] }
+
+interface RawWatched {
+  header?: Header; created?: boolean; canceled?: boolean; cancel_reason?: string;
+  compact_revision?: string; events?: { type?: string; kv: RawKeyValue; prev_kv?: RawKeyValue }[];
+}
+
+/**
+ * Reports the changes from a revision on. If that is compacted, it returns the compacted revision.
+ * It returns 0 when the member ends the stream.
+ */
+export async function watch(
+  { key, end }: Span, from: number, tell: (response: Watched) => void, stop: AbortSignal,
+): Promise<number> {
   const answer = await asked('watch', { create_request: {
-    key: toBase64(prefix || '\0'), range_end: toBase64(below(prefix)), start_revision: from ? String(from) : undefined, prev_kv: true } }, stop);
+    key: toBase64(key || '\0'), range_end: toBase64(end), start_revision: String(from),
+    prev_kv: true, progress_notify: true,
+  } }, stop);
+  for await (const line of linesOf(answer)) {
+    const { result, error } = JSON.parse(line) as
+      { result: RawWatched; error?: { message: string; code?: number } };
+    if (error) throw new Failure(error.message, error.code ?? 2, 200);
+    if (result.compact_revision) return Number(result.compact_revision);
+    if (result.canceled) throw new Failure(result.cancel_reason || 'the watch was canceled', 1, 200);
+    const changes = (result.events ?? []).map((e): Change => ({
+      deleted: e.type === 'DELETE', kv: keyValue(e.kv), before: e.prev_kv ? keyValue(e.prev_kv) : null,
+    }));
+    tell({ created: result.created ?? false, revision: Number(result.header?.revision ?? 0), changes });
+  }
+  return 0;
+}
+
+/** The lines of a streamed response. It is canceled if the caller stops early. */
+async function* linesOf(answer: Response): AsyncGenerator<string> {
   const reader = answer.body!.pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ''; ;) {
-    const { done, value } = await reader.read();
-    if (done) return;
-    const lines = (rest + value).split('\n');
-    rest = lines.pop()!;
-    for (const line of lines.filter((l) => l.trim())) {
-      const { result, error } = JSON.parse(line);
-      if (error) throw new Failure(error.message, error.code ?? error.grpc_code ?? 2, 200);
-      if (result.canceled) throw new Failure(result.cancel_reason || 'the watch was canceled', 1, 200);
-      const changes = (result.events ?? []).map((e: { type?: string; kv: RawKeyValue; prev_kv?: RawKeyValue }): Change => ({
-        kind: e.type === 'DELETE' ? 'delete' : 'put', kv: keyValue(e.kv), before: e.prev_kv ? keyValue(e.prev_kv) : null,
-      }));
-      tell(changes, Number(result.header?.revision ?? 0));
+  try {
+    for (let rest = ''; ;) {
+      const { done, value } = await reader.read();
+      if (done) return;
+      const lines = value.split('\n');
+      lines[0] = rest + lines[0];
+      rest = lines.pop()!;
+      yield* lines.filter((line) => line.trim());
     }
+  } finally {
+    reader.cancel().catch(() => {}); // it fails if the stream has
   }
 }
 
@@ -234,4 +284,24 @@ export async function own<T>(name: 'usage' | 'find' | 'history' | 'activity', bo
     missing.add(name);
     return null;
   }
+}
+
+export interface FindOptions {
+  pattern?: string; ignore_case?: boolean; deleted?: boolean; locks?: boolean; limit: number;
+  prefix?: Bytes; from?: Bytes;
+}
+export interface FoundKey { key: Bytes; deleted: boolean; lease: string }
+/** next is where the search continues, or null at its end. */
+export interface Found { keys: FoundKey[]; next: Bytes | null; searched: number }
+
+/** One step of a search among the keys that the user may read. Returns null at etcd. */
+export async function find(o: FindOptions, stop?: AbortSignal): Promise<Found | null> {
+  const found = await own<{
+    keys?: { key: string; deleted?: boolean; lease?: string }[]; next?: string; searched?: string;
+  }>('find', { ...o, prefix: toBase64(o.prefix ?? ''), from: toBase64(o.from ?? '') }, stop);
+  return found && {
+    keys: (found.keys ?? []).map((k) => (
+      { key: fromBase64(k.key), deleted: k.deleted ?? false, lease: k.lease ?? noLease })),
+    next: fromBase64(found.next) || null, searched: Number(found.searched ?? 0),
+  };
 }

@@ -60,12 +60,16 @@ export function quoted(b: Bytes): string {
 /** Quotes a command's operands. They follow `--`, so that a key cannot become a flag. */
 export const operands = (...words: Bytes[]): string => ['--', ...words.map(quoted)].join(' ');
 
+const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0') + ' ');
+
 export function hexDump(b: Bytes): string {
   const lines = [];
-  for (let i = 0; i < b.length && i < 1 << 16; i += 16) {
+  for (let i = 0; i < b.length; i += 16) {
     const row = b.slice(i, i + 16);
-    const hex = [...row].map((c) => c.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
-    lines.push(i.toString(16).padStart(6, '0') + '  ' + hex.padEnd(48) + ' ' + row.replace(/[^ -~]/g, '·'));
+    let hex = '';
+    for (let j = 0; j < row.length; j++) hex += hexDigits[row.charCodeAt(j)];
+    const text = row.replace(/[^ -~]/g, '·');
+    lines.push(`${i.toString(16).padStart(6, '0')}  ${hex.padEnd(48)} ${text}`);
   }
   return lines.join('\n');
 }

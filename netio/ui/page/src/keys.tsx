@@ -1,36 +1,60 @@
 // The keys view: a tree and a search beside the selected key.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { below, own, range } from './api';
-import { type Bytes, count, encode, fromBase64, operands, readable } from './bytes';
+import { type Bytes, decode, encode, operands, readable } from './bytes';
 import { outage } from './health';
 import { Key } from './key';
-import { Command, explain, Trouble, useAsked } from './parts';
-import { go, link, place, writable } from './state';
+import { Command, explain, Omitted } from './parts';
+import { limited } from './rights';
+import { Matches } from './search';
+import { go, here, link, place, writable } from './state';
 import { folders, type Line, lines, load, refresh, reveal, toggle } from './tree';
 
 export function Keys() {
   const { key, in: folder, find = '' } = place.value.at;
   useEffect(() => { reveal(key ?? folder ?? ''); }, [key, folder]);
-  useEffect(() => { if (folders.value.get('')?.error) refresh(); }, [outage.value?.kind]);
-  const [search, setSearch] = useState(readable(find));
-  useEffect(() => { setSearch(readable(find)); }, [find]);
-  const submit = (e: Event) => { e.preventDefault(); go(link('keys', { find: encode(search), key })); };
+  // The folders outlive this view, and an outage may have hidden changes.
+  const loadedBefore = useRef(folders.value.size > 0);
+  useEffect(() => {
+    if (loadedBefore.current && outage.value?.kind !== 'silent') refresh();
+    loadedBefore.current = true;
+  }, [outage.value?.kind]);
+  const pattern = decode(find) ?? readable(find);
+  const [search, setSearch] = useState(pattern);
+  useEffect(() => { setSearch(pattern); }, [pattern]);
+  const [searches, setSearches] = useState(0);
+  const submit = (e: Event) => {
+    e.preventDefault();
+    if (search === pattern) setSearches(searches + 1);
+    else go(here({ find: encode(search) }));
+  };
+  const type = (text: string) => {
+    setSearch(text);
+    if (!text && find) go(here({ find: '', deleted: '' }));
+  };
+  const listing = `detcdctl get --prefix --keys-only --limit 100 ${operands(folder ?? '')}`;
   return (
     <>
       <h1>Keys</h1>
       <div class={'split' + (key !== undefined ? ' chosen' : '')}>
         <div class="card side">
           <form role="search" class="row" onSubmit={submit}>
-            <input type="search" value={search} aria-label="Search for keys" placeholder="Substring or glob pattern" autocomplete="off" spellcheck={false}
-              onInput={(e) => { setSearch(e.currentTarget.value); if (!e.currentTarget.value && find) go(link('keys', { key })); }} />
+            <input type="search" value={search} aria-label="Search for keys" autocomplete="off"
+              placeholder="Substring or glob pattern" spellcheck={false}
+              onInput={(e) => type(e.currentTarget.value)} />
             <button type="submit">Search</button>
           </form>
-          {find ? <Found key={find} pattern={find} /> : <Tree chosen={key ?? folder} kind={key === undefined ? 'folder' : 'key'} />}
+          {writable.value && <NewKey />}
+          {find ? <Matches key={searches + ' ' + find} pattern={pattern} />
+            : <Tree chosen={key ?? folder} kind={key === undefined ? 'folder' : 'key'} />}
+          {limited.value && <Omitted>Only the keys that you may read are listed.</Omitted>}
         </div>
         <div class="main-pane">
-          {key !== undefined ? <Key key={key} name={key} />
-            : <div class="card empty"><p>Select a key{folder && <> under <code>{readable(folder)}</code></>}, or search for one.</p>{writable.value && <NewKey />}
-              <Command line={`detcdctl get --prefix --keys-only --limit 100 ${operands(folder ?? '')}`} /></div>}
+          {key !== undefined ? <Key key={key} name={key} /> : <div class="card empty">
+            <p>
+              Select a key{folder && <> under <code>{readable(folder)}</code></>}, or search for one.
+            </p>
+            <Command line={listing} />
+          </div>}
         </div>
       </div>
     </>
@@ -40,7 +64,7 @@ export function Keys() {
 function NewKey() {
   const [name, set] = useState('');
   return (
-    <form class="row" onSubmit={(e) => { e.preventDefault(); if (name) go(link('keys', { key: encode(name) })); }}>
+    <form class="row new-key" onSubmit={(e) => { e.preventDefault(); if (name) go(link('keys', { key: encode(name) })); }}>
       <input value={name} onInput={(e) => set(e.currentTarget.value)} aria-label="New key name" placeholder="New key name" spellcheck={false} />
       <button type="submit">New key…</button>
     </form>
@@ -113,54 +137,3 @@ function Label({ line }: { line: Line }) {
     case 'empty': return <span class="dim">no keys</span>;
   }
 }
-
-interface FoundKey { key: string; mod_revision?: string; deleted?: boolean }
-interface Answer { keys?: FoundKey[]; next?: string; searched?: string }
-interface Hit { key: Bytes; deleted: boolean }
-
-/** Searches until it has a full page of hits, or reaches its time limit. */
-async function search(pattern: Bytes, deleted: boolean, from: string, stop: AbortSignal) {
-  const hits: Hit[] = [];
-  let searched = 0;
-  let next = from;
-  for (const end = Date.now() + 3000; ;) {
-    const a = await own<Answer>('find', { pattern: new TextDecoder().decode(Uint8Array.from(pattern, (c) => c.charCodeAt(0))), ignore_case: true, deleted, from: next, limit: 100 }, stop);
-    if (!a) { // without this call, search by prefix
-      const r = await range(pattern, { end: below(pattern), limit: 100, keysOnly: true }, stop);
-      return { hits: r.keys.map((k): Hit => ({ key: k.key, deleted: false })), next: '', searched: 0, only: true };
-    }
-    hits.push(...(a.keys ?? []).map((k) => ({ key: fromBase64(k.key), deleted: k.deleted ?? false })));
-    searched += Number(a.searched ?? 0);
-    next = a.next ?? '';
-    if (!next || hits.length >= 100 || Date.now() > end) return { hits, next, searched, only: false };
-  }
-}
-
-function Found({ pattern }: { pattern: Bytes }) {
-  const [deleted, setDeleted] = useState(false);
-  const [from, setFrom] = useState('');
-  const [earlier, setEarlier] = useState<Hit[]>([]);
-  const question = [pattern, deleted, from].join('\0');
-  const answer = useAsked(async (stop) => ({ question, ...await search(pattern, deleted, from, stop) }), [pattern, deleted, from]);
-  const error = answer.error;
-  const data = answer.data?.question === question ? answer.data : null;
-  const hits = [...earlier, ...(data?.hits ?? [])];
-  return (
-    <>
-      {!data?.only && <label class="check"><input type="checkbox" checked={deleted} onChange={(e) => { setFrom(''); setEarlier([]); setDeleted(e.currentTarget.checked); }} /> Include deleted keys</label>}
-      <Trouble error={error} />
-      {!data && !error && <p class="dim">Searching…</p>}
-      {data && <p class="dim" role="status">{hits.length === 0 ? 'No matches' : `${count(hits.length)} found`}{data.only ? ' (prefix search only)' : ` (${count(data.searched)} keys scanned)`}{data.next ? '. More keys remain' : ''}.</p>}
-      {hits.length > 0 && <ul class="tree found">
-          {hits.map((h) => (
-            <li key={h.key}><a class={'line key' + (place.value.at.key === h.key ? ' on' : '')} href={link('keys', { find: pattern, key: h.key })} title={readable(h.key)}>
-              {h.deleted ? <del>{readable(h.key)}</del> : readable(h.key)}
-            </a></li>
-          ))}
-      </ul>}
-      {data?.next && <button type="button" onClick={() => { setEarlier(hits); setFrom(data.next); }}>Continue search</button>}
-      <Command line={data?.only ? `detcdctl get --prefix --keys-only ${operands(pattern)}` : `detcdctl find -i ${deleted ? '--deleted ' : ''}${operands(pattern)}`} />
-    </>
-  );
-}
-

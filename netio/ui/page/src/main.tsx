@@ -1,16 +1,17 @@
 // The frame around the views: navigation, the user, and the read-only switch.
 import { render } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { signal } from '@preact/signals';
 import { Access } from './access';
-import { asksForLogin, loggedIn, logIn, logOut, own, user } from './api';
+import { asksForLogin, loggedIn, logOut, own, user } from './api';
 import { Banner } from './banner';
 import { Changes } from './changes';
 import { Cluster } from './cluster';
 import { heard, outage, watchHealth } from './health';
 import { Keys } from './keys';
 import { Leases } from './leases';
-import { explain, said } from './parts';
+import { Login } from './login';
+import { said } from './parts';
 import { Space } from './space';
 import { link, place, writable } from './state';
 import './style.css';
@@ -24,7 +25,7 @@ type View = keyof typeof views;
 const without = signal<View[]>([]);
 
 function Page() {
-  const view = (place.value.view in views ? place.value.view : 'cluster') as View;
+  const view = (Object.hasOwn(views, place.value.view) ? place.value.view : 'cluster') as View;
   const Shown = views[view].show;
   const main = useRef<HTMLElement>(null);
   useEffect(() => { document.title = `${views[view].name} – detcd`; }, [view]);
@@ -66,29 +67,6 @@ function Mark() {
       <path d="M16 9.5 9 21.5h14z" fill="none" stroke="currentColor" stroke-width="2.4" />
       <circle cx="16" cy="9" r="3.8" fill="currentColor" /><circle cx="9" cy="22" r="3.8" fill="currentColor" /><circle cx="23" cy="22" r="3.8" fill="currentColor" />
     </svg>
-  );
-}
-
-function Login() {
-  const [name, setName] = useState('');
-  const [password, setPassword] = useState('');
-  const [error, setError] = useState<Error | null>(null);
-  const [busy, setBusy] = useState(false);
-  const enter = async (e: Event) => {
-    e.preventDefault();
-    setBusy(true);
-    try { await logIn(name, password); } catch (e) { setError(e as Error); setBusy(false); }
-  };
-  return (
-    <form class="card login" onSubmit={enter} aria-label="Log in">
-      <h1>Log in</h1>
-      <p class="dim">Authentication is enabled. Your roles determine what you can access.</p>
-      <label>User<input name="username" autocomplete="username" value={name} onInput={(e) => setName(e.currentTarget.value)} required /></label>
-      <label>Password<input name="password" type="password" autocomplete="current-password" value={password} onInput={(e) => setPassword(e.currentTarget.value)} required /></label>
-      {!isSecureContext && <p class="note warn">This connection is not encrypted. The password will be sent in plain text.</p>}
-      {error && <p class="note bad" role="alert">{/authentication failed/.test(error.message) ? 'Invalid user name or password.' : explain(error)}</p>}
-      <button class="primary" disabled={busy || outage.value !== null}>{busy ? 'Logging in …' : 'Log in'}</button>
-    </form>
   );
 }
 

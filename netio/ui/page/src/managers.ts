@@ -4,11 +4,15 @@ export interface Manager { manager: string; operation: string; time: string; sub
 
 type WithManagers = { metadata?: { managedFields?: (Partial<Manager> | null)[] } } | null;
 
+/** An object's metadata.managedFields, or nothing if that is no list. */
+export function managedFields(object: unknown): (Partial<Manager> | null)[] {
+  const list = (object as WithManagers)?.metadata?.managedFields;
+  return Array.isArray(list) ? list : [];
+}
+
 /** An object's managers, from its managedFields, newest first. */
 export function managers(object: unknown): Manager[] {
-  const list = (object as WithManagers)?.metadata?.managedFields;
-  if (!Array.isArray(list)) return [];
-  return list.map((m) => ({
+  return managedFields(object).map((m) => ({
     manager: String(m?.manager ?? ''), operation: String(m?.operation ?? ''),
     time: String(m?.time ?? ''), subresource: String(m?.subresource ?? ''),
   })).sort((a, b) => (a.time < b.time ? 1 : -1));
@@ -16,8 +20,8 @@ export function managers(object: unknown): Manager[] {
 
 /** The object without its managedFields. */
 export function withoutManagers(object: unknown): unknown {
-  const o = object as WithManagers;
-  if (!o?.metadata?.managedFields) return object;
-  const { managedFields: _, ...metadata } = o.metadata;
+  if (managedFields(object).length === 0) return object;
+  const o = object as NonNullable<WithManagers>;
+  const { managedFields: _, ...metadata } = o.metadata!;
   return { ...o, metadata };
 }

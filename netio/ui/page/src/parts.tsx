@@ -5,7 +5,7 @@ import { signal } from '@preact/signals';
 import { type Bytes, count, readable } from './bytes';
 import { Failure } from './api';
 import { outage } from './health';
-import { link } from './state';
+import { link, useParam } from './state';
 
 export interface Asked<T> { data: T | null; error: Error | null; again: () => void }
 
@@ -14,7 +14,9 @@ export interface Asked<T> { data: T | null; error: Error | null; again: () => vo
  * stays until the response arrives, unless the first of deps, the subject, has changed. A failed
  * fetch is retried when an outage ends.
  */
-export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknown[], every = 0): Asked<T> {
+export function useAsked<T>(
+  ask: (stop: AbortSignal) => Promise<T>, deps: unknown[], every: number | (() => number) = 0,
+): Asked<T> {
   const [state, set] = useState<{ data: T | null; error: Error | null }>({ data: null, error: null });
   const [turn, next] = useState(0);
   const shown = useRef(deps[0]);
@@ -32,7 +34,8 @@ export function useAsked<T>(ask: (stop: AbortSignal) => Promise<T>, deps: unknow
       } catch (e) {
         if (!stop.signal.aborted) set((was) => ({ data: was.data, error: e as Error }));
       }
-      if (every && !stop.signal.aborted) timer = window.setTimeout(run, every);
+      if (!every || stop.signal.aborted) return;
+      timer = window.setTimeout(run, typeof every === 'number' ? every : every());
     };
     run();
     return () => { stop.abort(); clearTimeout(timer); };
@@ -47,9 +50,9 @@ export function explain(e: Error): string {
   if (!(e instanceof Failure)) return e.message;
   if (e.denied) return 'Permission denied. Your roles do not allow this request.';
   if (/database space exceeded/.test(e.message)) return 'Write rejected: database space exceeded. Delete keys and compact, or raise the storage quota.';
-  if (/required revision has been compacted/.test(e.message)) return 'This revision has been compacted.';
+  if (e.atLearner) return 'This member is a learner, which serves only its status and local reads. Use a voting member.';
+  if (e.compacted) return 'This revision has been compacted.';
   if (/CommonName of client/.test(e.message)) return 'The JSON gateway does not support client certificate authentication. Use `detcdctl ui` instead.';
-  if (/not supported for learner/.test(e.message)) return 'This member is a learner, which serves only its status and local reads. Use a voting member.';
   if (e.unreached) return 'The member is unreachable.';
   if (/no leader/.test(e.message)) return 'The cluster has no leader.';
   if (/request timed out/.test(e.message)) return 'The request timed out waiting for quorum.';
@@ -86,6 +89,8 @@ export function Omitted({ shown = 0, of, what, more, label = 'Show more', busy, 
 
 /** The equivalent command line. */
 export function Command({ line }: { line: string }) {
+  // An argument ends at a zero byte, so the command would act on another key.
+  if (/\$'[^']*\\x00/.test(line)) return null;
   return (
     <div class="command">
       <span class="dim" aria-hidden="true">$</span><code aria-label="Equivalent command">{line}</code><Copy text={line} what="command" />
@@ -123,11 +128,17 @@ function compare(a: string | number, b: string | number): number {
   return typeof a === 'number' && typeof b === 'number' ? a - b : collator.compare(`${a}`, `${b}`);
 }
 
+const slug = (text: string) => text.toLowerCase().replace(/\W+/g, '-');
+
 /** A table that sorts by its headers. A third click on one restores the rows' own order. */
 export function Table<T>({ label, rows, columns, id, empty }: {
   label: string; rows: T[]; columns: Column<T>[]; id: (row: T) => string; empty?: string;
 }) {
-  const [sorting, setSorting] = useState<{ column: number; descending: boolean } | null>(null);
+  const [param, setParam] = useParam('sort-' + slug(label));
+  const column = columns.findIndex((c) => slug(c.head) === param.replace(/^-/, ''));
+  const sorting = param && column >= 0 ? { column, descending: param.startsWith('-') } : null;
+  const setSorting = (to: typeof sorting) =>
+    setParam(to ? (to.descending ? '-' : '') + slug(columns[to.column].head) : '');
   const toggle = (column: number) => {
     const first = columns[column].number ?? false; // the largest numbers come first
     if (sorting?.column !== column) setSorting({ column, descending: first });
@@ -159,7 +170,7 @@ export function Table<T>({ label, rows, columns, id, empty }: {
           {shown.map((row) => (
             <tr key={id(row)}>
               {columns.map((c, i) =>
-                <td key={i} class={c.number ? 'number' : ''}>{c.cell(row)}</td>)}
+                <td key={i} class={c.number ? 'number' : ''} data-head={c.head}>{c.cell(row)}</td>)}
             </tr>
           ))}
         </tbody>

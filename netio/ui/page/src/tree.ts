@@ -1,9 +1,8 @@
 // The key tree. A folder is a common prefix up to a slash. A listing reads a folder's first keys,
 // and then skips past that folder, so it never fetches a million keys.
 import { signal } from '@preact/signals';
-import { below, Failure, range } from './api';
 import { type Bytes, prefixEnd } from './bytes';
-import { mayRead } from './rights';
+import { keysFrom } from './rights';
 
 export interface Row { name: Bytes; folder: boolean }
 export interface Folder {
@@ -36,42 +35,78 @@ export const folderOf = (key: Bytes, prefix: Bytes): Bytes | null => {
   return slash < 0 ? null : key.slice(0, slash + 1);
 };
 
-async function list(prefix: Bytes, from: Bytes, end: Bytes): Promise<{ rows: Row[]; next: Bytes | null }> {
+type Listing = Pick<Folder, 'rows' | 'next'>;
+
+/** Lists a page of a folder's rows. */
+async function list(prefix: Bytes, from: Bytes): Promise<Listing> {
   const rows: Row[] = [];
   let at = from;
   for (let i = 0; i < looks && rows.length < page; i++) {
-    const { keys, more } = await range(at, { end, limit: atOnce, keysOnly: true });
-    for (const { key } of keys) {
+    const { keys, more } = await keysFrom(prefix, at, atOnce);
+    for (const key of keys) {
       if (key < at) continue; // in an already listed folder
       const folder = folderOf(key, prefix);
-      if (folder) rows.push({ name: folder, folder: true });
-      else rows.push({ name: key, folder: false });
+      rows.push({ name: folder ?? key, folder: folder !== null });
       at = folder ? prefixEnd(folder) : key + '\0';
     }
-    if (!more) return { rows, next: null };
+    if (!more || !at.startsWith(prefix)) return { rows, next: null };
   }
   return { rows, next: at };
 }
 
-/** Loads more rows of a folder. */
+/** The last operation on each folder. They run in order, so that none builds on outdated rows. */
+const pending = new Map<Bytes, Promise<void>>();
+
+function update(prefix: Bytes, change: (f: Folder) => Promise<Listing>): Promise<void> {
+  const run = async () => {
+    try {
+      const listing = await change(folders.value.get(prefix) ?? none);
+      set(prefix, { ...listing, loading: false, error: null });
+    } catch (e) { set(prefix, { loading: false, error: e as Error }); }
+  };
+  const done = (pending.get(prefix) ?? Promise.resolve()).then(run);
+  pending.set(prefix, done);
+  return done;
+}
+
+/** Loads more rows of a folder, or retries after an error. */
 export async function load(prefix: Bytes) {
-  const f = folders.value.get(prefix) ?? none;
-  if (f.loading || f.next === null) return;
+  const before = folders.value.get(prefix) ?? none;
   set(prefix, { loading: true, open: true, error: null });
-  try {
-    const { rows, next } = await list(prefix, f.next || prefix || '\0', below(prefix));
-    set(prefix, { rows: [...f.rows, ...rows], next, loading: false });
-    if (f.rows.length === 0 && rows.length === 1 && rows[0].folder && next === null) await load(rows[0].name);
-  } catch (e) {
-    const roots = e instanceof Failure && e.denied ? await mayRead(prefix).catch(() => []) : [];
-    set(prefix, roots.length ? { rows: roots, next: null, loading: false } : { loading: false, error: e as Error });
-  }
+  if (before.loading) return pending.get(prefix);
+  if (before.error && before.rows.length > 0) return reload(prefix);
+  await update(prefix, async (f) => {
+    const { rows, next } = await list(prefix, f.next || prefix);
+    return { rows: f.next ? [...f.rows, ...rows] : rows, next };
+  });
+  const { rows, next } = folders.value.get(prefix)!;
+  if (rows.length === 1 && rows[0].folder && next === null) await openFolder(rows[0].name);
+}
+
+/** Lists a folder again, as far as it was listed. Its rows stay until the new ones are complete. */
+function reload(prefix: Bytes): Promise<void> {
+  return update(prefix, async (f) => {
+    let { rows, next } = await list(prefix, prefix);
+    while (next !== null && next <= (f.rows.at(-1)?.name ?? '')) {
+      const following: Listing = await list(prefix, next);
+      rows = rows.concat(following.rows);
+      next = following.next;
+    }
+    return { rows, next, linked: f.linked.filter((r) => revealed.startsWith(r.name)) };
+  });
+}
+
+async function openFolder(prefix: Bytes) {
+  const f = folders.value.get(prefix);
+  if (!f || f.error || f.loading) return load(prefix);
+  if (f.open) return;
+  set(prefix, { open: true });
+  await reload(prefix);
 }
 
 export function toggle(prefix: Bytes) {
-  const f = folders.value.get(prefix);
-  if (!f) load(prefix);
-  else set(prefix, { open: !f.open });
+  if (folders.value.get(prefix)?.open) set(prefix, { open: false });
+  else openFolder(prefix);
 }
 
 let revealed: Bytes = '';
@@ -80,9 +115,7 @@ let revealed: Bytes = '';
 export async function reveal(key: Bytes) {
   revealed = key;
   for (let prefix: Bytes | null = ''; prefix !== null; prefix = folderOf(key, prefix)) {
-    const f = folders.value.get(prefix);
-    if (!f || f.error) await load(prefix);
-    else if (!f.open) set(prefix, { open: true });
+    await openFolder(prefix);
     if (prefix.length >= key.length) return;
     const folder = folderOf(key, prefix);
     await addLinked(prefix, { name: folder ?? key, folder: folder !== null });
@@ -90,20 +123,20 @@ export async function reveal(key: Bytes) {
 }
 
 async function addLinked(prefix: Bytes, row: Row) {
-  const { next } = folders.value.get(prefix) ?? none;
-  if (next === null || row.name < next) return; // the listing covers it
-  const end = row.folder ? below(row.name) : undefined;
-  const found = await range(row.name, { end, limit: 1, keysOnly: true }).catch(() => null);
-  if (!found?.keys.length) return; // the key's view reports why
+  const { next, rows, error } = folders.value.get(prefix) ?? none;
+  if (error || rows.some((r) => r.name === row.name)) return;
+  if (next === null || row.name < next) return reload(prefix); // it may be newer than the listing
+  // After an error, the key's view reports why.
+  const first = (await keysFrom(row.name, row.name, 1).catch(() => null))?.keys[0];
+  const exists = row.folder ? first !== undefined : first === row.name;
   const others = (folders.value.get(prefix) ?? none).linked.filter((r) => r.name !== row.name);
-  set(prefix, { linked: [...others, row].sort((a, b) => (a.name < b.name ? -1 : 1)) });
+  const linked = exists ? [...others, row] : others;
+  set(prefix, { linked: linked.sort((a, b) => (a.name < b.name ? -1 : 1)) });
 }
 
-/** Reloads all open folders after a change. */
+/** Reloads all open folders, as far as they were listed. */
 export async function refresh() {
-  const open = [...folders.value].filter(([, f]) => f.open).map(([p]) => p);
-  folders.value = new Map();
-  for (const p of open) if (!folders.value.has(p)) await load(p);
+  for (const [prefix, f] of folders.value) if (f.open) await reload(prefix);
   await reveal(revealed);
 }
 

@@ -1,12 +1,13 @@
 // Decodes values for display.
-import { stringify } from 'yaml';
+import { type ScalarTag, stringify } from 'yaml';
 import { type Bytes, decode, hexDump, toArray } from './bytes';
-import { indented } from './json';
-import { withoutManagers } from './managers';
+import { indented, isShallow, looksLikeJSON, parseExactly, type RawNumber } from './json';
+import { managedFields, withoutManagers } from './managers';
 
 export type Form = 'yaml' | 'json' | 'text' | 'hex';
 
 export interface Meaning {
+  bytes: Bytes;
   /** The JSON or Kubernetes object in the value, or undefined. */
   object: unknown;
   text: string | null;
@@ -35,62 +36,72 @@ async function stored(b: Bytes): Promise<Stored> {
     const answer = await fetch('decode', { method: 'POST', body: toArray(b) as BodyInit });
     const text = await answer.text();
     if (!answer.ok) throw new Error(text.trim() || answer.statusText);
-    return JSON.parse(text, exact);
+    return parseExactly(text) as Stored;
   } catch (e) {
     return { note: `a Kubernetes value that could not be decoded: ${(e as Error).message}`, secret: true };
   }
 }
 
-const largest = 1 << 21; // bytes; larger values are not parsed
-
-export async function meaning(b: Bytes): Promise<Meaning> {
-  if (binaryForm.test(b)) {
-    const { object, note, secret } = await stored(b);
+export async function meaning(bytes: Bytes): Promise<Meaning> {
+  if (binaryForm.test(bytes)) {
+    const { object, note, secret } = await stored(bytes);
     const forms: Form[] = object ? ['yaml', 'json', 'hex'] : ['hex'];
-    return { object, note, secret, text: null, kubernetes: true, forms };
+    return { bytes, object, note, secret, text: null, kubernetes: true, forms };
   }
-  const text = decode(b);
-  if (text === null) return { object: undefined, text, kubernetes: false, forms: ['hex'] };
-  if (/^\s*[[{]/.test(text) && text.length < largest) {
-    try {
-      const object = JSON.parse(text, exact);
-      const kubernetes = typeof object?.apiVersion === 'string' && typeof object?.kind === 'string';
-      return { object, text, kubernetes, forms: kubernetes ? ['yaml', 'json', 'text', 'hex'] : ['json', 'yaml', 'text', 'hex'] };
-    } catch { /* not valid JSON */ }
+  const text = decode(bytes);
+  const object = text === null ? undefined : objectIn(text);
+  if (object === undefined) {
+    const forms: Form[] = text === null ? ['hex'] : ['text', 'hex'];
+    return { bytes, object, text, kubernetes: false, forms, secret: secretKind.test(bytes) };
   }
-  return { object: undefined, text, kubernetes: false, forms: ['text', 'hex'] };
+  const kubernetes = typeof object.apiVersion === 'string' && typeof object.kind === 'string';
+  const forms: Form[] = kubernetes ? ['yaml', 'json', 'text', 'hex'] : ['json', 'yaml', 'text', 'hex'];
+  return { bytes, object, text, kubernetes, forms, secret: object.kind === 'Secret' };
 }
 
-/** Keeps integers that JavaScript's numbers can't hold. */
-function exact(this: unknown, _key: string, value: unknown, context?: { source?: string }) {
-  return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? '') ? BigInt(context!.source!) : value;
+/** Matches a Secret that is YAML, or JSON that could not be parsed. */
+const secretKind = /^kind: *["']?Secret["']?\s*(#.*)?$|"kind"\s*:\s*"Secret"/m;
+
+function objectIn(text: string): Record<string, unknown> | undefined {
+  try {
+    if (looksLikeJSON(text) && isShallow(text)) return parseExactly(text) as Record<string, unknown>;
+  } catch { /* not valid JSON */ }
+  return undefined;
 }
 
-export function write(b: Bytes, m: Meaning, form: Form, all = false): string {
-  const object = all ? m.object : withoutManagers(m.object);
+/** Writes a RawNumber to YAML as it was read. */
+const rawNumberTag: ScalarTag = {
+  tag: 'tag:yaml.org,2002:float', default: true, resolve: (text) => text,
+  identify: (value) => JSON.isRawJSON?.(value) ?? false,
+  stringify: (node) => (node.value as RawNumber).rawJSON,
+};
+
+/** A value in one of its forms. Only YAML omits something: metadata.managedFields. */
+export function write(m: Meaning, form: Form): string {
   switch (form) {
-    case 'yaml': return stringify(object, { lineWidth: 0, aliasDuplicateObjects: false });
-    case 'json': return m.text !== null && object === m.object ? indented(m.text)
-      : JSON.stringify(object, (_, v) => (typeof v === 'bigint' ? v.toString() : v), 2);
+    case 'yaml': return stringify(withoutManagers(m.object),
+      { lineWidth: 0, aliasDuplicateObjects: false, customTags: [rawNumberTag] });
+    case 'json': return m.text === null ? JSON.stringify(m.object, null, 2) : indented(m.text);
     case 'text': return m.text ?? '';
-    case 'hex': return (m.note ? `This is ${m.note}.\n\n` : '') + hexDump(b);
+    case 'hex': return (m.note ? `This is ${m.note}.\n\n` : '') + hexDump(m.bytes);
   }
 }
 
-/** Two values as texts whose lines can be compared. */
-export async function comparable(before: Bytes, after: Bytes): Promise<[string, string]> {
-  const [a, b] = [await meaning(before), await meaning(after)];
-  const form = before === '' ? b.forms[0] : a.forms[0];
-  if (before !== '' && after !== '' && a.forms[0] !== b.forms[0]) {
-    return a.text !== null && b.text !== null ? [a.text, b.text] : [hexDump(before), hexDump(after)];
+/**
+ * Two values as texts whose lines can be compared: in the most readable form that both have, and in
+ * which they differ. verbatim rules out forms that reformat the value.
+ */
+export function comparable(
+  before: Meaning, after: Meaning, verbatim: boolean,
+): { texts: [string, string]; withoutManagers: boolean } {
+  const present = [before, after].filter((m) => m.bytes !== '');
+  const forms = (present.at(-1)?.forms ?? []).filter((f) =>
+    present.every((m) => m.forms.includes(f)) && (!verbatim || f === 'text' || f === 'hex'));
+  for (const form of forms) {
+    const [a, b] = [before, after].map((m) => (m.bytes === '' ? '' : write(m, form)));
+    if (a === b) continue;
+    const [was, is] = [before, after].map((m) => JSON.stringify(managedFields(m.object)));
+    return { texts: [a, b], withoutManagers: form === 'yaml' && was !== is };
   }
-  const texts: [string, string] = [before === '' ? '' : write(before, a, form), after === '' ? '' : write(after, b, form)];
-  if (texts[0] !== texts[1] || before === after) return texts;
-  return a.text !== null && b.text !== null ? [a.text, b.text] : [write(before, a, form, true), write(after, b, form, true)];
-}
-
-/** Kubernetes keeps its secrets below /registry/secrets/, unless it was given another prefix. */
-export function isSecret(key: Bytes, m?: Meaning | null): boolean {
-  if (m?.secret) return true;
-  return /^(\/[^/]+)*\/secrets\//.test(key) || (m?.object as { kind?: unknown } | null | undefined)?.kind === 'Secret';
+  return { texts: ['', ''], withoutManagers: false };
 }

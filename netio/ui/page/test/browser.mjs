@@ -1,62 +1,10 @@
-// Tests the web UI in a browser. TestUI_InABrowser (internal/e2e) starts it, with the addresses and
-// users in its first argument, and executes the requests that it prints on stdout.
-// DETCD_UI_STEPS=TEXT runs only the steps with that text in their names.
-import { mkdirSync } from 'node:fs';
-import { createInterface } from 'node:readline';
-import { launch } from './launch.mjs';
+// Tests the web UI against three members with TLS and users. TestUI_InABrowser starts it.
+import {
+  answering, ask, browser, button, check, go, heading, logIn, open, openKey, plan, run, same, shows,
+  value, view, write, wrong,
+} from './harness.mjs';
 
-const { browser: executablePath, members, local, m0Last, certified, proxied, plain, otherSite, root, alice, pictures } = JSON.parse(process.argv[2]);
-const answers = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
-
-/** Has the test do something to the cluster, and returns what that gave. */
-async function ask(...words) {
-  console.log('do ' + JSON.stringify(words));
-  const { value } = await answers.next();
-  const { result, error } = JSON.parse(value);
-  if (error) throw new Error(`${words[0]}: ${error}`);
-  return result;
-}
-
-function check(right, what) { if (!right) throw new Error(what); }
-
-const browser = await launch(executablePath);
-const wrong = [];
-/** The requests that have ended, to explain a failure. */
-const requests = [];
-
-/** Opens a page of its own, whose errors fail the test. */
-async function open(address, options = {}) {
-  const context = await browser.newContext({ ignoreHTTPSErrors: true, viewport: { width: 1280, height: 860 }, ...options });
-  context.setDefaultTimeout(90_000); // guards against hangs; it is no speed limit
-  const page = await context.newPage();
-  page.on('pageerror', (e) => wrong.push(`an error on ${page.url()}: ${e.stack}`));
-  page.on('console', (m) => { if (/Content Security Policy|Trusted/.test(m.text())) wrong.push(m.text()); });
-  page.on('dialog', (d) => { wrong.push('a value was run as a script'); d.dismiss(); });
-  page.on('request', (r) => { if (new URL(r.url()).host !== new URL(address).host) wrong.push('a request to ' + r.url()); });
-  const record = (r) => requests.push(`${new Date().toISOString()} ${r.url()} ` +
-    (r.failure()?.errorText ?? `${Math.round(r.timing().responseEnd)} ms`));
-  page.on('requestfinished', record).on('requestfailed', record);
-  await page.goto(address);
-  return page;
-}
-
-async function logIn(page, { name, password }) {
-  await page.getByLabel('User').fill(name);
-  await page.getByLabel('Password').fill(password);
-  await page.getByRole('button', { name: 'Log in' }).click();
-}
-
-const view = (page, name) => page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name, exact: true }).click();
-const heading = (page, name) => page.getByRole('heading', { level: 1, name }).waitFor();
-const go = (page, hash) => page.evaluate((h) => { location.hash = h; }, hash);
-const value = (page) => page.locator('[data-test=value]');
-const shows = (locator, text) => locator.filter({ hasText: text }).first().waitFor();
-
-const button = (page, name) => page.getByRole('button', { name, exact: true });
-
-function same(got, want) {
-  check(JSON.stringify(got) === JSON.stringify(want), `got ${JSON.stringify(got)}, want ${JSON.stringify(want)}`);
-}
+const { members, local, m0Last, certified, proxied, plain, otherSite, root, alice } = plan;
 
 /** A page in which root may change keys. */
 async function openForChanges() {
@@ -65,16 +13,6 @@ async function openForChanges() {
   await heading(page, 'Cluster');
   await page.getByRole('switch', { name: 'Allow writes' }).click();
   return page;
-}
-
-async function openKey(page, key) {
-  await go(page, '#/keys?key=' + key);
-  await page.getByRole('article', { name: 'Key ' + key }).waitFor();
-}
-
-async function write(page) {
-  await button(page, 'Save').click();
-  await page.locator('.edit').waitFor({ state: 'detached' });
 }
 
 const noQuorum = /Quorum lost|No leader/;
@@ -129,8 +67,6 @@ const steps = {
     await logIn(page, alice);
     await heading(page, 'Cluster');
     await view(page, 'Keys');
-    const folder = page.getByRole('treeitem', { name: 'app/' });
-    await folder.click();
     await page.getByRole('treeitem', { name: 'color' }).click();
     await shows(value(page), 'blue');
     check(await page.getByRole('treeitem', { name: 'other' }).count() === 0, 'alice sees keys that she may not read');
@@ -140,7 +76,7 @@ const steps = {
     await page.getByRole('cell', { name: 'alice' }).waitFor();
     await page.reload(); // which does not log out
     await view(page, 'Changes');
-    await page.waitForURL(/changes\?in=app\/$/);
+    await page.getByRole('link', { name: 'app/…' }).waitFor();
     await shows(page.getByRole('region', { name: 'Watch events' }).getByRole('status'), 'live');
     await button(page, 'Log out').click();
     await heading(page, 'Log in');
@@ -178,7 +114,7 @@ const steps = {
       ['#/keys?key=--user=x/k', 'detcdctl blame -- --user=x/k'],
       ['#/keys?in=--user=x/', '--limit 100 -- --user=x/'],
       ['#/space?in=--user=x/', 'detcdctl du -- --user=x/'],
-      ['#/changes?in=--user=x/', 'ETCDCTL_WATCH_KEY=--user=x/ detcdctl watch --prefix'],
+      ['#/changes?in=--user=x/', /ETCDCTL_WATCH_KEY=--user=x\/ detcdctl watch --rev \d+ --prefix/],
     ]) {
       await go(page, hash);
       await shows(page.locator('.command'), command);
@@ -339,7 +275,7 @@ const steps = {
     await shows(page.getByRole('region', { name: 'Watch events' }).getByRole('status'), 'live');
     await ask('put', 'app/new', '1');
     await page.getByRole('link', { name: 'app/new' }).waitFor();
-    await shows(page.locator('.changes li'), /revision \d+\s*by root from 127/);
+    await shows(page.locator('.changes li'), /revision \d+.*by root from 127/);
     await page.context().close();
   },
 
@@ -367,7 +303,7 @@ const steps = {
     await page.getByRole('button', { name: 'Save', exact: true }).click();
     await page.getByText('another client modified this key').waitFor();
     await shows(page.locator('.difference del'), 'gold');
-    await page.getByRole('button', { name: 'Cancel' }).click();
+    await answering(page, true, () => button(page, 'Cancel').click());
     await shows(value(page), 'gold');
     await page.context().close();
   },
@@ -382,7 +318,7 @@ const steps = {
     const [lives, ends] = [await ask('grant'), await ask('grant')];
     await ask('put', 'services/a', 'here', lives);
     await ask('delete', 'services/a');
-    await putBack('services/a', `lease ${lives}, and will be reattached`);
+    await putBack('services/a', `lease ${lives.padStart(16, '0')}, and will be reattached`);
     await write(page);
     same(await ask('get', 'services/a'), ['here', lives]);
 
@@ -420,6 +356,7 @@ const steps = {
     await button(page, 'Save').click();
     await shows(page.locator('[data-test=lease]'), 'expired or was revoked');
     check(await button(page, 'Save').isDisabled(), 'an edit outlives its lease unasked');
+    await answering(page, true, () => button(page, 'Cancel').click());
 
     await ask('put', '/registry/configmaps/default/a', '1');
     await ask('delete', '/registry/configmaps/default/a');
@@ -430,15 +367,15 @@ const steps = {
     await page.context().close();
   },
 
-  async 'an edit keeps line ends, and the form of JSON'() {
+  async 'an edit keeps line ends and white space'() {
     const page = await openForChanges();
     const cases = [ // stored value, text to replace in the editor, replacement, new stored value
       ['[a]\r\nx=1\r\n', 'x=1\n', 'x=12\ny=2\n', '[a]\r\nx=12\r\ny=2\r\n'],
       ['a\r\nb\nc\rd\r\ne', /^a\n(b\n)c/, '$1C\nnew', 'b\nC\rnew\rd\r\ne'],
       ['a\rb\n\nc', 'b\n', '', 'a\r\rc'],
-      ['{"a":[1,2],"id":12345678901234567890}', '\n    2', '\n    3', '{"a":[1,3],"id":12345678901234567890}'],
-      ['{"a": 7, "b": "x, y"}\n', '7,\n', '8,\n', '{"a": 8, "b": "x, y"}\n'],
-      ['{"a":7,"b":1}', '7,', '7,,', '{\n  "a": 7,,\n  "b": 1\n}', 'broken'],
+      ['{"a":[1,2],"id":12345678901234567890}', '2', '3', '{"a":[1,3],"id":12345678901234567890}'],
+      ['{"a": 7, "b": "x, y"}\n', '7,', '8,', '{"a": 8, "b": "x, y"}\n'],
+      ['{"a":7,"b":1}', '7,', '7,,', '{"a":7,,"b":1}', 'broken'],
     ];
     for (const [i, [before, what, by, after, broken]] of cases.entries()) {
       await ask('put', 'texts/' + i, before);
@@ -524,6 +461,7 @@ const steps = {
     await page.context().close();
     const other = await open(certified); // its member requires a client certificate
     await shows(other.locator('[data-test=leader]'), 'm0');
+    await shows(other.locator('.user'), 'visitor');
     await other.context().close();
   },
 
@@ -582,7 +520,6 @@ const steps = {
     await looksWithoutMajority(page);
     await page.getByRole('alert').getByText(/m1 and m2 are (unreachable|down)/).waitFor();
     await view(limited, 'Keys');
-    await limited.getByRole('treeitem', { name: 'app/' }).click();
     await limited.getByRole('treeitem', { name: 'color' }).waitFor();
     await button(limited, 'Log out').click();
     await limited.getByText('Logging in requires quorum').waitFor();
@@ -599,27 +536,4 @@ const steps = {
   },
 };
 
-let failed = 0;
-for (const [name, step] of Object.entries(steps)) {
-  if (!name.includes(process.env.DETCD_UI_STEPS ?? '')) continue;
-  const began = Date.now();
-  try {
-    await step();
-    if (wrong.length) throw new Error(wrong.splice(0).join('\n'));
-    console.log(`ok ${name} (${Date.now() - began} ms)`);
-  } catch (e) {
-    failed++;
-    console.log(`FAILED ${name}: ${e.stack}`);
-    console.log(requests.slice(-40).join('\n'));
-    const page = browser.contexts().at(-1)?.pages().at(-1);
-    if (page) console.log((await page.locator('body').innerText().catch(() => '')).slice(0, 3000));
-    if (page && pictures) {
-      mkdirSync(pictures, { recursive: true });
-      await page.screenshot({ path: `${pictures}/${failed}.png` }).catch(() => {});
-    }
-    for (const context of browser.contexts()) await context.close();
-    wrong.length = 0;
-  }
-}
-await browser.close();
-process.exit(failed ? 1 : 0);
+await run(steps);

@@ -20,7 +20,7 @@ const noQuorum = /Quorum lost|No leader/;
 /** Each view tells of an outage, and shows what the member knows. */
 async function looksWithoutMajority(page) {
   await page.getByRole('alert').getByText(noQuorum).waitFor();
-  await view(page, 'Cluster');
+  await go(page, '#/cluster?events=all'); // the short list may omit the awaited event
   await button(page, 'm2').first().click();
   await shows(page.locator('.events'), 'became unhealthy (no_quorum)');
   check(await page.locator('.note.good').count() === 0, 'all is said to be well');

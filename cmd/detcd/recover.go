@@ -23,10 +23,15 @@ import (
 )
 
 // recoverySource has the values of --recover and --recover-file.
-type recoverySource struct{ text, file string }
+type recoverySource struct {
+	text, file string
+	// clusterImplied is set without --initial-cluster.
+	clusterImplied bool
+}
 
 func (o options) recoverySource() recoverySource {
-	return recoverySource{o.getString("recover"), o.getString("recover-file")}
+	return recoverySource{o.getString("recover"), o.getString("recover-file"),
+		o.getString("initial-cluster") == ""}
 }
 
 // read returns the current setting, or nil.
@@ -49,14 +54,15 @@ func (r recoverySource) read() (*recovery.Setting, error) {
 	return setting, nil
 }
 
-func recoveryOptions(setting *recovery.Setting, cfg *config.Member) *server.Recovery {
+func (r recoverySource) options(setting *recovery.Setting, cfg *config.Member) *server.Recovery {
 	if setting == nil {
 		return nil
 	}
-	return &server.Recovery{Setting: *setting, OpenBackup: func(ctx context.Context) boot.Backup {
+	open := func(ctx context.Context) boot.Backup {
 		return backups.ForRecovery(ctx, *setting, cfg.BackupMetadataCredentials,
 			&zapio.Writer{Log: cfg.Logger, Level: zap.WarnLevel})
-	}}
+	}
+	return &server.Recovery{Setting: *setting, OpenBackup: open, ClusterImplied: r.clusterImplied}
 }
 
 // recoveryChanged stops a server like a signal, so that it starts again with the new setting.
@@ -101,10 +107,6 @@ func (r recoverySource) watch(ctx context.Context, current *recovery.Setting, cf
 func (r recoverySource) awaitChange(
 	ctx context.Context, current *recovery.Setting, dataDir string, log *zap.Logger,
 ) bool {
-	isDue := func(s *recovery.Setting) bool {
-		done, err := boot.DoneRecoveries(disk.System, dataDir)
-		return s != nil && err == nil && !slices.Contains(done, s.Name)
-	}
 	previous, logged := current, ""
 	for {
 		select {
@@ -112,11 +114,16 @@ func (r recoverySource) awaitChange(
 		case <-ctx.Done():
 			return false
 		}
+		done, _ := boot.DoneRecoveries(disk.System, dataDir) // a start reports the error
+		isDue := func(s *recovery.Setting) bool { return s != nil && !slices.Contains(done, s.ID()) }
 		next, err := r.read()
+		if err == nil && isDue(next) && !isDue(current) && recovery.IsUsed(next.Name, done) {
+			err = fmt.Errorf("the recovery %s has run with other values: use a new name", next.Name)
+		}
 		switch {
 		case err != nil && err.Error() != logged:
 			logged = err.Error()
-			log.Error("ignoring the change of --recover-file; correct it, or the next start fails",
+			log.Error("ignoring the change of --recover-file; correct it before the next start",
 				zap.Error(err))
 		case err != nil, reflect.DeepEqual(next, current):
 		case reflect.DeepEqual(next, previous) && (isDue(next) || isDue(current)):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
+	"github.com/detcd/detcd/node/recovery"
 	"github.com/detcd/detcd/node/storage/datadir"
 )
 
@@ -41,12 +42,14 @@ func TestRecoverFile_OnlyARecoveryThatIsDueRestartsTheMember(t *testing.T) {
 	}{
 		{"", due, true}, {done, due, true}, {due, "", true}, {due, due + " members=a", true},
 		{"", done, false}, {done, "", false}, {due, due + "\n", false}, {"", "due from=", false},
+		{done, done + " members=a", false}, {done + " members=a", done, true},
 	} {
 		dir := t.TempDir()
 		source := recoverySource{file: tempFile(t, c.from)}
 		current, err := source.read()
 		if err == nil {
-			err = datadir.WriteNote(disk.System, filepath.Join(dir, datadir.RecoveriesName), "done done\n")
+			err = datadir.WriteNote(disk.System, filepath.Join(dir, datadir.RecoveriesName),
+				"done "+(&recovery.Setting{Name: "done"}).ID()+"\n")
 		}
 		if err == nil {
 			err = os.WriteFile(source.file, []byte(c.to), 0o600)

@@ -103,7 +103,7 @@ func TestRecover_FromSurvivors(t *testing.T) {
 	}
 }
 
-// The file arrives late, and one machine is missing. Users and leases return, and logins work.
+// The file and one machine arrive late. Users and leases return, and logins work.
 func TestRecover_FromAFile(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
@@ -117,17 +117,38 @@ func TestRecover_FromAFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "old disk.db")
 	setting := fmt.Sprintf(`r1 "from=%s" members=m0,m1 keep-revisions=true`, file)
 	restartWith(setting, c.members[:2]...)
+	awaitTop(t, c.members[0], "m2 may have recovered already")
+	restartWith(setting, c.members[2])
 	awaitTop(t, c.members[0], "no listed member can read the snapshot file")
 	source.saveTo(etcdctlBinary, file)
-	for i, m := range c.members {
-		if i == 2 {
-			restartWith(setting, m)
-		}
+	for _, m := range c.members {
 		m.awaitServing()
 		if got := inventoryOf(t, m); got != want {
 			t.Errorf("%s has\n%s\nand the backup\n%s", m.name, got, want)
 		}
 	}
+}
+
+// The first member of a cluster that has grown is wiped. Its flags still list only itself.
+func TestRecover_IsNotRepeatedByAWipedFirstMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := startCluster(t, 1)
+	first, file := c.members[0], filepath.Join(t.TempDir(), "backup.db")
+	first.saveTo(etcdctlBinary, file)
+	restartWith("r1 from="+file, first)
+	c.awaitServing()
+	added, _ := c.addMember(first, false)
+	added.start()
+	c.awaitServing()
+	first.wipe()
+	first.start()
+	awaitTop(t, first, "a running cluster tries to reach m0")
+
+	noError(t, added.process.Stop())
+	first.kill()
+	first.flags = append(first.flags, "--initial-cluster=", "--initial-cluster-state=new")
+	refuses(t, first, "--recover needs --initial-cluster")
 }
 
 // Running members follow a file, as pods do. The bucket remembers what no disk does.

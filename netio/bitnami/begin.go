@@ -67,8 +67,8 @@ func (e *Environment) Begin(ctx context.Context, c *config.Member, options *serv
 	}
 	if explicit != nil {
 		done, err := boot.DoneRecoveries(disk.System, c.DataDir)
-		if !sawCluster && !slices.Contains(done, explicit.Name) {
-			explicit.Check = e.leaveIfUnlisted(explicit.Name, c)
+		if !sawCluster && !slices.Contains(done, explicit.ID()) {
+			explicit.Check = e.leaveIfUnlisted(explicit.ID(), c)
 			return err
 		}
 		c.JoinExisting = true

@@ -73,11 +73,11 @@ func (e *Environment) restoring(snapshot string, c *config.Member) *server.Recov
 // leaveIfUnlisted returns a Check for the operator's own recovery. If that is long done, a new pod
 // must first be added to the cluster.
 func (e *Environment) leaveIfUnlisted(
-	name string, c *config.Member,
+	id string, c *config.Member,
 ) func([]*recovery.Response) error {
 	return func(responses []*recovery.Response) error {
 		for _, m := range responses {
-			if m.MemberList != nil && slices.Contains(m.Done, name) &&
+			if m.MemberList != nil && slices.Contains(m.Done, id) &&
 				indexOfSelf(m.MemberList, c) < 0 {
 				return e.leaveToJoin(m)
 			}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,8 +33,9 @@ type Recovery struct {
 	recovery.Setting
 	// OpenBackup returns the bucket or file in Setting.From, whose calls end once ctx is done.
 	OpenBackup func(ctx context.Context) boot.Backup
-	// Check is boot.RecoveryPorts.Check.
-	Check func([]*recovery.Response) error
+	// These are as in boot.RecoveryPorts.
+	Check          func([]*recovery.Response) error
+	ClusterImplied bool
 }
 
 // recoverIfDue returns once Options.Recovery, if any, is done.
@@ -46,7 +46,7 @@ func (s *Server) recoverIfDue(ctx context.Context) error {
 	}
 	s.config.JoinExisting = true // the flags no longer determine the cluster's ids
 	done, err := boot.DoneRecoveries(disk.System, s.config.DataDir)
-	if err != nil || slices.Contains(done, r.Name) {
+	if err != nil || slices.Contains(done, r.ID()) {
 		return err
 	}
 	stage := &recoveryStage{instance: &instance{config: s.config, options: s.options,
@@ -68,10 +68,25 @@ type recoveryStage struct {
 	standIn   *apiserver.StandIn
 	transport *transport.Transport
 	published atomic.Pointer[publishedReport]
+	lastDial  atomic.Pointer[dial]
+}
+
+// dial is a running member's attempt to connect.
+type dial struct {
+	cluster uint64
+	at      time.Time
+}
+
+// recentDialer implements boot.RecoveryPorts.Dialer.
+func (s *recoveryStage) recentDialer() uint64 {
+	if last := s.lastDial.Load(); last != nil && time.Since(last.at) < 2*boot.ListenTime {
+		return last.cluster
+	}
+	return 0
 }
 
 type publishedReport struct {
-	report *recovery.Report // nil until the data is read
+	report *recovery.Report // nil until the directory is open
 	reason string
 }
 
@@ -91,11 +106,12 @@ func (s *recoveryStage) open(server *Server) (err error) {
 	}
 	s.memory = capacity.NewMemory(c.MemoryLimit, c.MemoryBudget, s.log)
 	s.published.Store(&publishedReport{reason: "waiting for the recovery " +
-		s.options.Recovery.Name + ": it is reading its data"})
+		s.options.Recovery.Name + ": it is opening its data"})
 	// Its ids are nobody's, so it rejects the members that still run.
 	s.transport = transport.New(transport.Config{Self: 1, Cluster: rand.Uint64() | 1,
 		Listeners: s.sockets.listeners, TLS: s.sockets.tls, HTTPHandler: s,
 		Logger:    logging.NewPort(zap.NewNop()),
+		Dialed:    func(cluster uint64) { s.lastDial.Store(&dial{cluster, time.Now()}) },
 		LocalAddr: localAddr(c, log), ElectionTimeout: c.ElectionTimeout,
 		MaxPendingConns: s.descriptors.MaxPendingConns})
 	s.sockets.listeners = nil
@@ -112,22 +128,25 @@ func (s *recoveryStage) open(server *Server) (err error) {
 func (s *recoveryStage) run(r *Recovery) error {
 	s.prepareStart(s.ctx)
 	ports := boot.RecoveryPorts{FetchReport: s.fetchReport, Random: rand.Uint64, Date: time.Now,
-		Check: r.Check,
+		Check: r.Check, ClusterImplied: r.ClusterImplied, Dialer: s.recentDialer,
 		Publish: func(report recovery.Report, reason string) {
 			s.published.Store(&publishedReport{&report, reason})
 		}}
-	url := s.config.BackupTo
-	if r.Source == recovery.Bucket {
-		url = cmp.Or(url, r.From)
+	var urls []string
+	if s.config.BackupTo != "" && r.Source != recovery.File {
+		urls = append(urls, s.config.BackupTo)
 	}
-	if url != "" && r.Source != recovery.File {
+	if r.Source == recovery.Bucket {
+		urls = append(urls, r.From)
+	}
+	for _, url := range slices.Compact(urls) {
 		b, err := bucket.Open(url, bucket.Options{Recipients: s.config.BackupRecipients,
 			MetadataCredentials: s.config.BackupMetadataCredentials, ResumeTimeout: 5 * time.Second})
 		if err != nil {
 			return fmt.Errorf("open the bucket for the recovery: %w", err)
 		}
 		context.AfterFunc(s.ctx, func() { _ = b.Close() }) // that only cancels its calls
-		ports.Bucket = b
+		ports.Buckets = append(ports.Buckets, b)
 	}
 	if r.Source != recovery.Survivors {
 		ports.Backup = r.OpenBackup(s.ctx)

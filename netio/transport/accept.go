@@ -138,6 +138,9 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Handshake, 
 	if g, err = readHandshake(io.MultiReader(bytes.NewReader(prefix), conn)); err != nil {
 		return nil, g, err
 	}
+	if t.config.Dialed != nil && g.Cluster != 0 {
+		t.config.Dialed(g.Cluster)
+	}
 	verdict, p, shouldNotify := t.checkHandshake(g)
 	if shouldNotify {
 		t.notifyFormats(g)

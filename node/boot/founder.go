@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -36,13 +37,13 @@ const (
 )
 
 // build stages the new cluster's data, unless a retry is not due yet, and returns the outcome.
-func (r *recoverer) build(knownRevision int64) recovery.Decision {
+func (r *recoverer) build(d recovery.Decision) recovery.Decision {
 	if r.Peers.Now() >= r.retryAt {
 		r.report.Claim = recovery.Building
 		r.report.Failure = ""
 		r.showProgress("")
-		r.builtFor = knownRevision
-		if err := r.stage(); err != nil {
+		r.builtFor = d.KnownRevision
+		if err := r.stage(d.Resumed); err != nil {
 			r.fail(err)
 		} else {
 			r.report.Claim = recovery.Built
@@ -65,7 +66,7 @@ func (r *recoverer) showProgress(progress string) {
 	r.Logger.Log(port.Info, "restoring", "recovery", r.plan.Name, "progress", r.reason)
 }
 
-func (r *recoverer) stage() error {
+func (r *recoverer) stage(resumed bool) error {
 	cluster := r.Random() | 1
 	founding := &offline.Founding{}
 	for _, p := range r.plan.Cluster {
@@ -82,7 +83,7 @@ func (r *recoverer) stage() error {
 	if r.plan.Source == recovery.Survivors {
 		return r.stageOwnData(founding, revisions)
 	}
-	if err := r.checkNotRecorded(); err != nil {
+	if err := r.checkNotRecorded(resumed); err != nil {
 		return err
 	}
 	return r.Backup.Restore(func(build offline.BuildState, highest int64) error {
@@ -124,10 +125,10 @@ func (r *recoverer) stageOwnData(founding *offline.Founding, revisions offline.R
 // not prolong that of the cluster.
 func (r *recoverer) checkBucketNotAhead() error {
 	own := r.report.Data
-	if r.Bucket == nil || own.Series == "" {
+	if len(r.Buckets) == 0 || own.Series == "" {
 		return nil
 	}
-	series, err := archive.ListFrom(r.Bucket, own.Series, math.MaxUint64)
+	series, err := archive.ListFrom(r.Buckets[0], own.Series, math.MaxUint64)
 	if err != nil {
 		r.Logger.Log(port.Warn, "cannot check whether the backups are more recent than the "+
 			"survivors", "error", err)
@@ -144,19 +145,21 @@ func (r *recoverer) checkBucketNotAhead() error {
 // The bucket remembers a recovery from it, even if all disks are lost.
 func (r *recoverer) recordName() string { return "recoveries/" + r.plan.Name }
 
-func (r *recoverer) checkNotRecorded() error {
-	if r.plan.Source != recovery.Bucket || r.note.recorded == r.plan.Name {
+func (r *recoverer) checkNotRecorded(resumed bool) (err error) {
+	if r.plan.Source != recovery.Bucket || resumed {
 		return nil
 	}
 	recorded := false
-	err := r.Bucket.List(r.recordName(), "", func(name string, _ int64) bool {
-		recorded = name == r.recordName()
-		return false
-	})
+	for _, b := range r.Buckets { // --backup-to may have changed since
+		err = cmp.Or(err, b.List(r.recordName(), "", func(name string, _ int64) bool {
+			recorded = recorded || name == r.recordName()
+			return false
+		}))
+	}
 	if err == nil && recorded {
 		err = fmt.Errorf("the bucket records that the recovery %s has already run, though no "+
 			"member that responds remembers it. Start the members that have its data. To restore "+
-			"again, give the recovery a new name", r.plan.Name)
+			"again, give the recovery a new name. To keep this member's data, remove the setting", r.plan.Name)
 	}
 	return err
 }
@@ -167,9 +170,10 @@ func (r *recoverer) recordInBucket() bool {
 		return r.report.Claim == recovery.Built
 	}
 	r.note.recorded = r.plan.Name
+	r.report.Recorded = true
 	err := r.writeRecoveryNote(r.note)
 	if err == nil {
-		_, err = r.Bucket.Put(r.recordName(), func(w io.Writer) error {
+		_, err = r.Buckets[0].Put(r.recordName(), func(w io.Writer) error {
 			_, err := io.WriteString(w, "This recovery has run. detcd reads only the name.\n")
 			return err
 		})

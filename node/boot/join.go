@@ -40,6 +40,11 @@ func (s *Start) fetchIdentity() (ident Identity, err error) {
 			peerURLs = append(peerURLs, byName[name]...)
 		}
 	}
+	if done, _ := DoneRecoveries(s.FileSystem, s.DataDir); len(peerURLs) == 0 && done != nil {
+		return ident, errors.New("this member has no data, and --recover has already run here, so " +
+			"it does not bootstrap. To recover again, give the setting a new name. To start " +
+			"empty, remove the setting, and any --initial-cluster-state=existing")
+	}
 	if len(peerURLs) == 0 {
 		return ident, fmt.Errorf("--initial-cluster-state=existing: --initial-cluster=%s names no other member to ask about the cluster", s.InitialCluster)
 	}

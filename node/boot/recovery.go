@@ -13,6 +13,7 @@ import (
 	"github.com/detcd/detcd/node/recovery"
 	"github.com/detcd/detcd/node/storage/datadir"
 	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // With --recover, a member does not start until that recovery is done. It publishes a report, polls
@@ -29,12 +30,19 @@ type RecoveryPorts struct {
 	Check func([]*recovery.Response) error
 	// Backup is nil for a recovery from the survivors.
 	Backup Backup
-	// Bucket is the member's backup bucket, or else the one that it restores. It may be nil.
-	Bucket port.Bucket
+	// Buckets has the member's backup bucket, if any, and then the one that it restores, if any.
+	Buckets []port.Bucket
+	// Dialer returns the cluster id of a member that has tried to connect in the last ListenTime.
+	Dialer func() uint64
+	// ClusterImplied is set if --initial-cluster only has its default, which is this member alone.
+	ClusterImplied bool
 	// Random returns a random number, and Date the wall-clock time.
 	Random func() uint64
 	Date   func() time.Time
 }
+
+// ListenTime is enough for each running member to dial a peer that has come up.
+const ListenTime = 2 * links.RedialPeriod
 
 // Backup is a bucket or a snapshot file.
 type Backup interface {
@@ -64,11 +72,12 @@ type recoverer struct {
 // empty. The member must then start with JoinExisting. The caller closes Dir, if that is set.
 func (s *Start) Recover(setting recovery.Setting, ports RecoveryPorts) error {
 	r := &recoverer{Start: s, RecoveryPorts: ports}
-	if err := r.prepare(setting); err != nil || slices.Contains(r.note.done, setting.Name) {
+	if err := r.prepare(setting); err != nil || slices.Contains(r.note.done, setting.ID()) {
 		return err
 	}
 	for {
 		r.identifyBackup()
+		r.report.Dialer = r.Dialer()
 		r.publish(r.reason)
 		responses := r.poll()
 		if r.Check != nil {
@@ -89,7 +98,7 @@ func (s *Start) Recover(setting recovery.Setting, ports RecoveryPorts) error {
 		case recovery.Pledge:
 			err = r.pledge()
 		case recovery.Build:
-			err = r.wait(r.build(d.KnownRevision))
+			err = r.wait(r.build(d))
 		case recovery.Commit:
 			if r.recordInBucket() {
 				return r.commit()
@@ -108,31 +117,54 @@ func (r *recoverer) prepare(setting recovery.Setting) (err error) {
 	if err := cmp.Or(r.checkNested(), r.checkOldWAL(), r.checkMountedIfNew()); err != nil {
 		return err
 	}
-	if err := r.openOrMoveWAL(); err != nil {
+	if err := r.openOrMoveWAL(); errors.Is(err, datadir.ErrStockEtcd) {
+		return fmt.Errorf("%w. To recover from a backup instead, set that data aside first (see "+
+			"docs/offline.md#set-data-aside)", err)
+	} else if err != nil {
 		return err
 	}
 	r.note, _, err = readRecoveryNote(r.FileSystem, r.DataDir)
-	if err != nil || slices.Contains(r.note.done, setting.Name) {
+	if err != nil || slices.Contains(r.note.done, setting.ID()) {
 		return err
 	}
 	if r.ForceNewCluster && !r.forceIgnored() {
 		return errors.New("--recover and --force-new-cluster both create a cluster: remove one")
 	}
+	if r.Shadow && setting.Source != recovery.Survivors {
+		return errors.New("a restored cluster is no shadow: remove --follow or --recover")
+	}
 	initial, err := r.InitialMembers()
 	if err != nil {
-		return fmt.Errorf("--recover needs all members in --initial-cluster: %w", err)
+		return fmt.Errorf("%w: %w", errClusterUnknown, err)
 	}
-	r.plan, err = recovery.NewPlan(setting, r.Name, initial.InitialMembers)
-	if err != nil {
-		return err
-	}
+	r.plan = recovery.NewPlan(setting, r.Name, initial.InitialMembers)
 	r.Logger.Log(port.Warn, "this member takes part in a recovery, and serves no clients until "+
 		"that is done", "recovery", setting.Name)
 	r.report = recovery.Report{Done: r.note.done, Plan: r.plan.Digest,
-		Pledged: r.note.pledged == setting.Name}
+		Pledged: r.note.pledged == setting.Name, Recorded: r.note.recorded == setting.Name,
+		Surveying: true}
+	if err := r.Peers.Prepare(); err != nil {
+		return err
+	}
+	r.publish("it is reading its data")
+	switch err := r.survey(); {
+	case err != nil:
+		return err
+	case r.report.Data == nil && r.ClusterImplied && r.Reachable:
+		return errClusterUnknown // or each empty member would found its own cluster
+	case !r.report.HasData():
+		if err := r.Peers.Wait(ListenTime); err != nil {
+			return err
+		}
+	}
+	r.report.Surveying = false
+	r.report.Dialer = r.Dialer()
 	r.reason = "it is asking its peers"
-	return cmp.Or(r.survey(), r.Peers.Prepare())
+	return nil
 }
+
+var errClusterUnknown = errors.New(
+	"--recover needs --initial-cluster with all members, in place of any discovery flags")
 
 // openOrMoveWAL is open for a directory that a script for etcd may have restored.
 func (r *recoverer) openOrMoveWAL() error {
@@ -273,7 +305,7 @@ func (r *recoverer) pledge() error {
 // remember keeps the pledge of another, unfinished recovery.
 func (r *recoverer) remember(done []string) error {
 	note := r.note.finishing(done...)
-	if !slices.Contains(note.done, r.note.pledged) {
+	if !recovery.IsUsed(r.note.pledged, note.done) {
 		note.pledged = r.note.pledged
 	}
 	r.Logger.Log(port.Info, "a peer reports that the recovery is done", "recovery", r.plan.Name)
@@ -290,7 +322,7 @@ func (r *recoverer) join(d recovery.Decision) error {
 
 // exchange makes the staged data this member's, and records the recovery in the same step.
 func (r *recoverer) exchange(staged *datadir.Staging, ident Identity, done []string) error {
-	note := r.note.finishing(append(done, r.plan.Name)...)
+	note := r.note.finishing(append(done, r.plan.ID())...)
 	if r.plan.Repeatable {
 		note = r.note.finishing(done...)
 	}

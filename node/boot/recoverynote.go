@@ -15,8 +15,9 @@ import (
 // data, and moves with it. A copy beside member/ has only the names that are done. It outlasts a
 // set-aside, so that a forgotten setting does not replace a later restore.
 
-// recoveryNote is the content of that file: a keyword and a recovery's name on each line.
+// recoveryNote is the content of that file: a keyword and a recovery on each line.
 type recoveryNote struct {
+	// done has values of recovery.Setting.ID.
 	done []string
 	// pledged is the recovery that may have replaced the cluster of this data.
 	pledged string
@@ -80,7 +81,7 @@ func readRecoveryNote(m FileSystem, dataDir string) (n recoveryNote, copied bool
 	return n, slices.Equal(n.done, outer.done), errors.Join(innerErr, outerErr)
 }
 
-// DoneRecoveries returns the names of the recoveries that a data directory remembers.
+// DoneRecoveries returns the IDs of the recoveries that a data directory remembers.
 func DoneRecoveries(m FileSystem, dataDir string) ([]string, error) {
 	n, _, err := readRecoveryNote(m, dataDir)
 	return n.done, err
@@ -101,7 +102,7 @@ func (s *Start) enforcePledge() error {
 	case n.pledged != "":
 		return fmt.Errorf("this member has agreed to the recovery %s, and another one may already "+
 			"serve as the new cluster. Put that --recover setting back, or give all members a new "+
-			"one. Only if no member has logged that it is recovered, you can remove %s instead",
+			"one. Only if no recovered member runs or will return, you can remove %s instead",
 			n.pledged, inner)
 	case copied:
 		return nil

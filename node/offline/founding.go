@@ -28,7 +28,7 @@ func (d *Data) Survey() (*recovery.Data, error) {
 		return nil, held.Corrupt
 	}
 	found := &recovery.Data{Terms: held.terms, Committed: held.Committed, Revision: held.Revision,
-		Series: held.State.BackupProgress().History}
+		Restored: held.restored, Series: held.State.BackupProgress().History}
 	for _, m := range held.Members {
 		if m.Votes() {
 			found.Voters = append(found.Voters, core.Peer{Name: m.Name, PeerURLs: m.PeerURLs})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/detcd/detcd/node"
 	"github.com/detcd/detcd/node/core"
+	"github.com/detcd/detcd/node/membership"
 	"github.com/detcd/detcd/node/storage/snapshot"
 	"github.com/detcd/detcd/node/storage/wal"
 	"github.com/detcd/detcd/statemachine"
@@ -22,7 +23,9 @@ type ReplayedState struct {
 	// State is the view as of DiskContents.Index.
 	State *statemachine.View
 	state *replay
-	terms []wal.LogEnd
+	// These are for Survey.
+	terms    []wal.LogEnd
+	restored bool
 }
 
 // Read replays a member's snapshot and WAL without modifying them. With committedOnly, it applies
@@ -60,8 +63,9 @@ func Read(config core.Config, ports node.Ports, committedOnly bool) (*ReplayedSt
 	if err != nil {
 		return nil, err
 	}
+	base, _ := membership.BaseOf(r.recovered)
 	return &ReplayedState{DataSummary: r.summary(), state: r.replay, State: r.machine.Publish(),
-		terms: termsOf(r.recovered)}, nil
+		terms: termsOf(r.recovered), restored: base != 0}, nil
 }
 
 // Close closes the state's value files.

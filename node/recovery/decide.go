@@ -48,6 +48,8 @@ type Decision struct {
 	Member *pb.Member
 	// KeepClaim is set if new data that this member has built stays valid while it waits.
 	KeepClaim bool
+	// Resumed is set if a record in the bucket may be that of this attempt.
+	Resumed bool
 	// KnownRevision is the highest revision of any member's data.
 	KnownRevision int64
 	// Reason says why the member waits, and what to do. It has no addresses, as clients see it
@@ -67,16 +69,23 @@ func (d Decision) with(detail string) Decision {
 // round is the responses to one round of requests.
 type round struct {
 	*Plan
-	all, listed []*Response
-	own         *Response
+	all, initial, listed []*Response
+	own                  *Response
 }
 
 // Decide returns a member's next step. responses begins with those of Plan.Cluster, in order, its
 // own included. The rest are from other members that their data or member lists name. All requests
 // must have been sent after the member has published its own report.
 func (p *Plan) Decide(responses []*Response) Decision {
-	r := &round{Plan: p, all: responses}
-	for _, m := range responses[:len(p.Cluster)] {
+	initial := responses[:len(p.Cluster)]
+	r := &round{Plan: p, initial: initial, all: slices.Clone(initial)}
+	for _, m := range responses[len(initial):] {
+		// An old member's address may now be that of an unrelated cluster.
+		if m.waits() || m.Report != nil && hasCluster(initial, m.Cluster) {
+			r.all = append(r.all, m)
+		}
+	}
+	for _, m := range initial {
 		if m.Name == p.Self {
 			r.own = m
 		}
@@ -87,8 +96,12 @@ func (p *Plan) Decide(responses []*Response) Decision {
 	if d, done := r.followDone(); done {
 		return d
 	}
-	if d := cmp.Or(r.checkSamePlan(), r.checkNoQuorum(), r.checkPresent()); d.Reason != "" {
-		return d
+	// After checkPresent, all listed members have reports.
+	for _, check := range []func() Decision{r.checkSetting, r.checkSamePlan, r.checkNoQuorum,
+		r.checkPresent, r.checkFirstAttempt, r.checkNoneRestored} {
+		if d := check(); d.Reason != "" {
+			return d
+		}
 	}
 	founder, d := r.chooseFounder()
 	switch {
@@ -100,10 +113,16 @@ func (p *Plan) Decide(responses []*Response) Decision {
 	return r.found()
 }
 
+func hasCluster(members []*Response, id uint64) bool {
+	return slices.ContainsFunc(members, func(m *Response) bool {
+		return m.Report != nil && m.Cluster == id
+	})
+}
+
 // followDone decides by the peers that remember this recovery, if there are any.
 func (r *round) followDone() (d Decision, done bool) {
 	for _, m := range r.all {
-		if m.Report == nil || !slices.Contains(m.Done, r.Name) {
+		if m.Report == nil || !slices.Contains(m.Done, r.ID()) {
 			continue
 		}
 		if r.own.Cluster != 0 && m.Cluster == r.own.Cluster {
@@ -121,7 +140,8 @@ func (r *round) join(peer *Response) Decision {
 	i := slices.IndexFunc(peer.MemberList, func(m *pb.Member) bool { return isAt(m, r.own) })
 	switch {
 	case peer.MemberList == nil:
-		return wait("%s has recovered, and does not run yet. Check its server log", peer.Name)
+		return wait("%s has recovered, but does not serve yet. If the member that had the new "+
+			"data is lost, give all members a new name", peer.Name)
 	case i >= 0 && peer.MemberList[i].GetName() == "":
 		return Decision{Action: Join, By: peer, Member: peer.MemberList[i]}
 	case !r.own.HasData(): // it is wiped or new, like any member without the setting
@@ -135,6 +155,20 @@ func isAt(m *pb.Member, machine *Response) bool {
 	return slices.ContainsFunc(m.GetPeerURLs(), func(url string) bool {
 		return slices.Contains(machine.PeerURLs, url)
 	})
+}
+
+// checkSetting is no part of NewPlan, as a setting that is done stays valid whatever changes.
+func (r *round) checkSetting() Decision {
+	if used := names(r.all, func(m *Response) bool {
+		return m.Report != nil && IsUsed(r.Name, m.Done)
+	}); used != "" {
+		return wait("at %s, a recovery of this name has run with other values. Put those back, or "+
+			"give all members a new name", used)
+	}
+	if len(r.listed) < len(r.Members) {
+		return wait("members= has a name that is not in --initial-cluster. Correct one of them")
+	}
+	return Decision{}
 }
 
 // checkSamePlan also covers unlisted members, which might otherwise form a second cluster.
@@ -186,6 +220,42 @@ func (r *round) checkPresent() Decision {
 		}
 		d.KeepClaim = true // one lost request must not repeat a long restore
 		return d
+	}
+	if busy := names(r.listed, func(m *Response) bool { return m.Surveying }); busy != "" {
+		d := wait("the data of %s is being read", busy)
+		d.KeepClaim = true
+		return d
+	}
+	return Decision{}
+}
+
+// checkFirstAttempt keeps wiped members from repeating a recovery that silent ones remember. Like a
+// bootstrap, it needs all initial members, unless a bucket has a record.
+func (r *round) checkFirstAttempt() Decision {
+	if slices.ContainsFunc(r.listed, (*Response).HasData) {
+		return Decision{}
+	}
+	if dialed := names(r.listed, func(m *Response) bool {
+		return m.Dialer != 0 && !hasCluster(r.all, m.Dialer)
+	}); dialed != "" {
+		return wait("a running cluster tries to reach %s, and --initial-cluster lacks its "+
+			"members. List them there, or stop them", dialed)
+	}
+	silent := names(r.initial, func(m *Response) bool { return m.Report == nil })
+	if silent != "" && r.Source == File {
+		return wait("all listed members are empty, and %s may have recovered already. Start each, "+
+			"or remove it from --initial-cluster on all members", silent)
+	}
+	return Decision{}
+}
+
+// checkNoneRestored keeps a forgotten setting from replacing an operator's later restore.
+func (r *round) checkNoneRestored() Decision {
+	if restored := names(r.listed, func(m *Response) bool {
+		return m.Data != nil && m.Data.Restored
+	}); restored != "" {
+		return wait("a backup was restored by hand at %s. To start it, remove the setting. "+
+			"Otherwise set it aside (docs/offline.md#set-data-aside)", restored)
 	}
 	return Decision{}
 }
@@ -249,7 +319,8 @@ func (r *round) checkSurvivors(latest *Response) Decision {
 		}
 	}
 	if latest == nil {
-		return wait("no listed member has data. Check their mounts, or recover from a backup")
+		return wait("no listed member has data. Check their mounts, or recover from a backup. To " +
+			"use what an earlier recovery has kept, move the contents of before-NAME back")
 	}
 	for _, m := range r.listed {
 		switch {
@@ -297,7 +368,7 @@ func (r *round) chooseRestorer() (first *Response, _ Decision) {
 }
 
 func (r *round) follow(founder *Response) Decision {
-	if founder.Claim == Built && !r.own.Pledged && r.lists(r.Self) {
+	if founder.Claim == Built && !r.own.Pledged {
 		return Decision{Action: Pledge}
 	}
 	return r.Describe(founder.Name, founder.Report)
@@ -318,7 +389,9 @@ func (p *Plan) Describe(founder string, report *Report) Decision {
 // found returns the next step of the chosen founder.
 func (r *round) found() (d Decision) {
 	rivals := names(r.listed, func(m *Response) bool { return m != r.own && m.Claim != Unclaimed })
-	unpledged := names(r.listed, func(m *Response) bool { return m != r.own && !m.Pledged })
+	unpledged := names(r.all, func(m *Response) bool { // unlisted ones could be a quorum too
+		return m != r.own && m.waits() && !m.Pledged
+	})
 	switch {
 	case rivals != "":
 		d = wait("%s has yet to give up its own restore", rivals)
@@ -331,6 +404,7 @@ func (r *round) found() (d Decision) {
 	}
 	d.KeepClaim = true
 	for _, m := range r.all {
+		d.Resumed = d.Resumed || m.waits() && m.Recorded
 		if m.waits() && m.Data != nil {
 			d.KnownRevision = max(d.KnownRevision, m.Data.Revision)
 		}

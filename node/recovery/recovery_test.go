@@ -61,6 +61,8 @@ func TestDecide(t *testing.T) {
 	later := logOf(5, wal.LogEnd{Index: 5, Term: 2}, wal.LogEnd{Index: 7, Term: 3})
 	forked := logOf(6, wal.LogEnd{Index: 9, Term: 2})
 	longer := logOf(8, wal.LogEnd{Index: 9, Term: 2})
+	restored := &Data{Terms: []wal.LogEnd{{Index: 4, Term: 2}}, Restored: true}
+	done := []string{(&Setting{Name: "r", From: "/backup.db"}).ID()}
 	started := []*pb.Member{{Name: "a", PeerURLs: []string{"a"}}}
 	for name, c := range map[string]struct {
 		setting string
@@ -81,12 +83,22 @@ func TestDecide(t *testing.T) {
 			Wait, "no listed member has data"},
 		"two files": {file, Report{Backup: "1"}, Report{Backup: "2"}, nil,
 			Wait, "different snapshot"},
+		"a peer reads its data": {survivors, Report{Data: short}, Report{Surveying: true}, nil,
+			Wait, "being read"},
+		"a restore by hand": {file, Report{Backup: "1"}, Report{Data: restored}, nil,
+			Wait, "by hand"},
+		"a used name": {survivors, Report{Data: short, Done: done}, Report{}, nil,
+			Wait, "other values"},
+		"an unknown member": {file + " members=a,c", Report{Backup: "1"}, Report{}, nil,
+			Wait, "not in --initial-cluster"},
+		"an unlisted member waits": {survivors + " members=a", Report{Data: short, Claim: Built},
+			Report{Data: short}, nil, Wait, "b must confirm"},
 		"a rival has built": {file, Report{Backup: "1", Claim: Built},
 			Report{Backup: "1", Claim: Built, Pledged: true}, nil, Wait, "give up"},
 		"its place is taken": {file, Report{Cluster: 1, Data: short},
-			Report{Cluster: 2, Done: []string{"r"}}, started, Wait, "no unstarted member"},
+			Report{Cluster: 2, Done: done}, started, Wait, "no unstarted member"},
 		"it was added without the setting": {file, Report{Cluster: 2, Data: short},
-			Report{Cluster: 2, Done: []string{"r"}}, started, Remember, ""},
+			Report{Cluster: 2, Done: done}, started, Remember, ""},
 	} {
 		setting, err := Parse(c.setting)
 		if err != nil {
@@ -94,10 +106,7 @@ func TestDecide(t *testing.T) {
 		}
 		a := core.Peer{Name: "a", PeerURLs: []string{"a"}}
 		b := core.Peer{Name: "b", PeerURLs: []string{"b"}}
-		plan, err := NewPlan(*setting, "a", []core.Peer{b, a})
-		if err != nil {
-			t.Fatal(err)
-		}
+		plan := NewPlan(*setting, "a", []core.Peer{b, a})
 		c.a.Plan = plan.Digest
 		if c.list == nil {
 			c.b.Plan = plan.Digest
@@ -106,6 +115,19 @@ func TestDecide(t *testing.T) {
 			{Peer: b, Report: &c.b, MemberList: c.list}})
 		if d.Action != c.action || !strings.Contains(d.Reason, c.reason) {
 			t.Errorf("%s: got %+v, want action %d and %q", name, d, c.action, c.reason)
+		}
+	}
+}
+
+func TestDecide_AnUnrelatedClusterAtAnOldAddressIsIgnored(t *testing.T) {
+	a := core.Peer{Name: "a", PeerURLs: []string{"a"}}
+	plan := NewPlan(Setting{Name: "r", Members: []string{"a"}}, "a", []core.Peer{a})
+	own := &Response{Peer: a, Report: &Report{Plan: plan.Digest, Cluster: 1, Data: logOf(0)}}
+	for cluster, want := range map[uint64]Action{1: Wait, 2: Build} {
+		other := &Response{Peer: core.Peer{PeerURLs: []string{"b"}}, Report: &Report{Cluster: cluster},
+			MemberList: []*pb.Member{{PeerURLs: []string{"b"}, ClientURLs: []string{"b"}}}}
+		if d := plan.Decide([]*Response{own, other}); d.Action != want {
+			t.Errorf("beside cluster %d: got %+v, want action %d", cluster, d, want)
 		}
 	}
 }

@@ -13,13 +13,17 @@ const Path = "/recovery"
 
 // Report is what a member tells its peers. A running member sets only Done and Cluster.
 type Report struct {
-	// Done names the recoveries that its disk remembers.
+	// Done has the Setting.ID of each recovery that its disk remembers.
 	Done []string
 	// Cluster is the cluster id on its disk, or 0.
 	Cluster uint64
 
 	// Plan is the Plan.Digest of a member that waits for a recovery.
 	Plan string
+	// Surveying is set until the following fields are known.
+	Surveying bool
+	// Dialer is the cluster id of a member that has just tried to connect to it, or 0.
+	Dialer uint64
 	// Data is nil if its disk is empty or Damaged.
 	Data *Data
 	// Damaged says why its data cannot be read.
@@ -28,7 +32,9 @@ type Report struct {
 	Backup, NoBackup string
 	// Pledged is set once its old data can no longer start.
 	Pledged bool
-	Claim   Claim
+	// Recorded is set if it may have recorded this recovery in the bucket, without finishing it.
+	Recorded bool
+	Claim    Claim
 	// Progress describes its restore, and has no addresses. Failure says why the last one failed.
 	Progress, Failure string
 }
@@ -57,6 +63,8 @@ type Data struct {
 	Revision  int64
 	// Voters are those that count towards the quorum.
 	Voters []core.Peer
+	// Restored is set for a backup that a tool has restored, and that has not run.
+	Restored bool
 	// Series is its backup series, or empty.
 	Series string
 }

@@ -7,6 +7,7 @@ package recovery
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -172,6 +173,18 @@ func (s *Setting) check(keys []string) error {
 		return errors.New("give only one of to-time=, to-revision= and to-entry=")
 	}
 	return nil
+}
+
+// ID is what a disk remembers: the name, a space, and a digest of the values that decide the result.
+func (s *Setting) ID() string {
+	values := fmt.Appendf(nil, "%q %q %t %q %q %d %d %d", s.From, s.Members, s.KeepRevisions,
+		s.Series, s.Branch, s.Revision, s.Index, s.Time.UnixMilli())
+	return fmt.Sprintf("%s %.8x", s.Name, sha256.Sum256(values))
+}
+
+// IsUsed reports whether one of these IDs has the given name, whatever its values.
+func IsUsed(name string, done []string) bool {
+	return slices.ContainsFunc(done, func(id string) bool { return strings.HasPrefix(id, name+" ") })
 }
 
 // describeSource names the source without its location, for clients that are not authenticated.

@@ -19,12 +19,13 @@ import (
 
 func (p *process) recoveryPorts() boot.RecoveryPorts {
 	ports := boot.RecoveryPorts{FetchReport: p.fetchReport, Random: p.rng.Uint64, Date: p.Date,
+		Dialer: p.dialer,
 		Publish: func(report recovery.Report, reason string) {
 			p.report, p.reason = &report, reason
 			p.published(p)
 		}}
 	if p.bucket != nil {
-		ports.Bucket = recordingBucket{p.bucket, p}
+		ports.Buckets = []port.Bucket{recordingBucket{p.bucket, p}}
 	}
 	if p.setting.Source != recovery.Survivors {
 		ports.Backup = backupSource{p}

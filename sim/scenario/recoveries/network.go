@@ -20,6 +20,7 @@ import (
 // links is a process's network state.
 type links struct {
 	formats port.Formats
+	peers   []port.Peer
 	// greeted has the last handshake from each process. It is never iterated.
 	greeted map[*process]port.Formats
 }
@@ -68,7 +69,7 @@ func (p *process) SendEncoded(to port.MemberID, c port.Class, n int, encode func
 	p.Send(to, c, encode(make([]byte, 0, n)))
 }
 
-func (p *process) SetPeers([]port.Peer) {}
+func (p *process) SetPeers(peers []port.Peer) { p.peers = slices.Clone(peers) }
 
 func (p *process) SetFormats(f port.Formats) { p.formats = f }
 
@@ -110,6 +111,19 @@ func (p *process) fetchReport(url string) (report *recovery.Report, err error) {
 		return err
 	})
 	return report, err
+}
+
+// dialer returns the cluster of a running member that lists this one's address, or 0.
+func (p *process) dialer() (cluster uint64) {
+	p.find(func(o *process) bool {
+		if slices.ContainsFunc(o.peers, func(peer port.Peer) bool {
+			return !peer.Removed && slices.Contains(peer.URLs, p.url())
+		}) {
+			cluster = o.identity.Cluster
+		}
+		return cluster != 0
+	})
+	return cluster
 }
 
 // Prepare implements boot.Others, as do the following methods.

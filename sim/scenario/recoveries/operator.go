@@ -99,13 +99,43 @@ func (d *drill) recoverOnce(name string) {
 		}
 	}
 	order[0].isolated = false
-	d.carryOut(s, listed)
+	given := listed
+	if s.Source == recovery.File || d.rng.Permille(200) { // the others are there, but unlisted
+		given = order
+	}
+	d.carryOut(s, given)
 	d.give(s, lost)
 	d.requireAllWrites("after the lost machines have returned")
 	d.leaveInPlace()
+	if s.Source != recovery.Survivors && len(order) >= 3 && len(listed) == 1 {
+		d.wipeSoleListed(listed[0])
+	}
 }
 
-// carryOut gives the listed machines the setting, and ends their faults after a while.
+// wipeSoleListed wipes the only member that the setting lists, and hides the others from it: they
+// are down, or missing in its flags.
+func (d *drill) wipeSoleListed(m *machine) {
+	all := m.flags.InitialCluster
+	outdated := d.rng.Permille(500)
+	for _, o := range d.machines {
+		if o == m || !outdated {
+			o.powerOff()
+		}
+	}
+	m.wipe()
+	if outdated {
+		m.flags.InitialCluster = initialCluster([]*machine{m})
+	}
+	m.restart()
+	d.advance(12*time.Second, nil)
+	m.flags.InitialCluster = all
+	for _, o := range d.machines {
+		o.restart()
+	}
+	d.requireAllWrites("after the only listed member was wiped")
+}
+
+// carryOut gives some machines the setting, and ends their faults after a while.
 func (d *drill) carryOut(s *recovery.Setting, listed []*machine) {
 	rollback := false
 	if d.rng.Permille(400) { // as `helm rollback` does, at the worst moment

@@ -4,9 +4,9 @@ import { type Bytes } from './bytes';
 import { place } from './state';
 import { type Meaning } from './value';
 
-/** Whether a key's value must be hidden. Kubernetes' prefix is /registry, unless it has another. */
+/** Whether a key's value must be hidden. The rules are the command line's: decode.Read. */
 export function isSecret(key: Bytes, value?: Meaning | null): boolean {
-  return /^(\/[^/]+)*\/secrets\//.test(key) || (value?.secret ?? false);
+  return key.includes('/secrets/') || (value?.secret ?? false);
 }
 
 /** The key whose values may be shown. */

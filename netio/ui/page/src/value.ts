@@ -46,7 +46,10 @@ export async function meaning(bytes: Bytes): Promise<Meaning> {
   if (binaryForm.test(bytes)) {
     const { object, note, secret } = await stored(bytes);
     const forms: Form[] = object ? ['yaml', 'json', 'hex'] : ['hex'];
-    return { bytes, object, note, secret, text: null, kubernetes: true, forms };
+    return {
+      bytes, object, note, secret: secret || containsSecret(object), text: null, kubernetes: true,
+      forms,
+    };
   }
   const text = decode(bytes);
   const object = text === null ? undefined : objectIn(text);
@@ -56,11 +59,20 @@ export async function meaning(bytes: Bytes): Promise<Meaning> {
   }
   const kubernetes = typeof object.apiVersion === 'string' && typeof object.kind === 'string';
   const forms: Form[] = kubernetes ? ['yaml', 'json', 'text', 'hex'] : ['json', 'yaml', 'text', 'hex'];
-  return { bytes, object, text, kubernetes, forms, secret: object.kind === 'Secret' };
+  const secret = object.kind === 'Secret' || containsSecret(object);
+  return { bytes, object, text, kubernetes, forms, secret };
+}
+
+/** Finds a Secret in a list or a template. A reference to one has its kind, but no data. */
+function containsSecret(tree: unknown): boolean {
+  if (typeof tree !== 'object' || tree === null) return false;
+  const { kind, data, stringData } = tree as Record<string, unknown>;
+  return (kind === 'Secret' && (data ?? stringData ?? null) !== null) ||
+    Object.values(tree).some(containsSecret);
 }
 
 /** Matches a Secret that is YAML, or JSON that could not be parsed. */
-const secretKind = /^kind: *["']?Secret["']?\s*(#.*)?$|"kind"\s*:\s*"Secret"/m;
+const secretKind = /\bkind["']?\s*:\s*["']?Secret\b/;
 
 function objectIn(text: string): Record<string, unknown> | undefined {
   try {

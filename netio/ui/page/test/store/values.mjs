@@ -137,6 +137,27 @@ export default {
     await page.getByText('This is a secret.').waitFor();
   },
 
+  async 'the page hides what the command line hides'() {
+    const secrets = {
+      'app/secrets/db': 'hunter2',
+      'nested/list': '{"kind":"List","items":[{"kind":"Secret","data":{"p":"hunter2"}}]}',
+      'nested/array': '[{"kind":"Secret","stringData":{"p":"hunter2"}}]',
+      'nested/yaml': 'items:\n- kind: Secret\n  data: hunter2\n',
+    };
+    const page = await openAt('keys');
+    for (const [key, secret] of Object.entries(secrets)) {
+      await put(key, secret);
+      await openKey(page, key);
+      await page.getByText('Value size').waitFor();
+      await hides(page);
+      await button(page, 'Reveal secret').click();
+      await shows(value(page), 'hunter2');
+    }
+    await put('nested/reference', '{"ref":{"kind":"Secret","name":"db"}}');
+    await openKey(page, 'nested/reference');
+    await shows(value(page), '"db"');
+  },
+
   async 'a Secret under any key stays hidden in its history and changes'() {
     const page = await openAt('keys');
     const forms = ['{"kind":"Secret","data":"hunter2"}', 'kind: Secret\ndata: hunter2\n'];

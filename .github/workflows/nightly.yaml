@@ -145,6 +145,18 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2 # installs Kubernetes and Helm
       - run: sudo apt-get update && sudo apt-get install -y nftables && sudo modprobe br_netfilter
       - run: sudo -E env "PATH=$PATH" make chart-test
+  kubernetes:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with: {go-version-file: go.mod}
+      - uses: actions/setup-node@v5
+        with: {node-version: 26}
+      - uses: mamba-org/setup-micromamba@v2 # installs the control plane
+      - run: make kube-binaries
+      - run: make kube-test
   oracle:
     runs-on: ubuntu-latest
     timeout-minutes: 120

@@ -23,10 +23,12 @@ KUBE_PACKAGE := kubernetes-server=1.34.3
 # The megabytes of data in etcd when the API server migrates from it.
 KUBE_MB ?= 50
 
-kube-test: ## test undo, restore and migration under a real kube-apiserver (KUBE_BIN=DIR, KUBE_MB=1000)
-	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" -a -x "$(KUBE_BIN)/kube-scheduler" || { \
-		echo "$(KUBE_BIN) lacks kube-apiserver, kube-controller-manager or kube-scheduler. Name their directory with KUBE_BIN=DIR, or get them:"; \
-		echo "    micromamba create -y -p $(abspath $(BIN))/kubernetes-server -c conda-forge $(KUBE_PACKAGE)"; exit 1; } >&2
-	KUBE_BIN="$(abspath $(KUBE_BIN))" KUBE_MB=$(KUBE_MB) $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl ./internal/e2e/kubetest
+kube-binaries: ## install the control plane for kube-test (needs micromamba)
+	micromamba create -q -y -p "$(abspath $(BIN))/kubernetes-server" -c conda-forge $(KUBE_PACKAGE)
 
-.PHONY: e2e runbooks oracle sweep kube-test
+kube-test: ui-check ## test undo, restore, migration and the web UI under a real kube-apiserver (KUBE_BIN=DIR, KUBE_MB=1000)
+	@test -x "$(KUBE_BIN)/kube-apiserver" -a -x "$(KUBE_BIN)/kube-controller-manager" -a -x "$(KUBE_BIN)/kube-scheduler" || { \
+		echo "$(KUBE_BIN) lacks kube-apiserver, kube-controller-manager or kube-scheduler. Name their directory with KUBE_BIN=DIR, or run make kube-binaries."; exit 1; } >&2
+	KUBE_BIN="$(abspath $(KUBE_BIN))" KUBE_MB=$(KUBE_MB) $(GO) test $(VETTED) -count=1 -v -timeout 20m -run '^TestKubernetes_' ./cmd/detcdctl ./internal/e2e ./internal/e2e/kubetest
+
+.PHONY: e2e runbooks oracle sweep kube-binaries kube-test

@@ -3,10 +3,13 @@ import { explain } from './choice'
 import { type Event, type Film, second, seconds } from './film'
 import { now, run } from './player'
 
+/** The most requests that are listed. The recording has the same limit for leases and their keys. */
+const maxShown = 12
+
 export function Clients() {
   const film = run.value.shown, time = now.value
   const leases = film.leases(time), watches = film.watches(time)
-  const calls = film.track('call').latest(time, 12).reverse()
+  const calls = film.track('call').latest(time, maxShown + 1).reverse()
   return (
     <>
       <Violation film={film} time={time} />
@@ -28,9 +31,14 @@ export function Clients() {
           </li>
         ))}
       </ul>
+      {leases.some((l, i) => i + 1 === maxShown || l.keys?.length === maxShown) &&
+        <p class="dim">At most {maxShown} leases, and {maxShown} keys of each, are shown.</p>}
       <h2>Requests</h2>
       {calls.length === 0 && <p class="dim">No requests yet.</p>}
-      <ol class="events">{calls.map((c) => <Call key={c.id} call={c} film={film} time={time} />)}</ol>
+      <ol class="events">
+        {calls.slice(0, maxShown).map((c) => <Call key={c.id} call={c} film={film} time={time} />)}
+      </ol>
+      {calls.length > maxShown && <p class="dim">Rewind to see earlier requests.</p>}
     </>
   )
 }

@@ -12,7 +12,7 @@ V1_CONTROLLERS="cpu cpuacct cpuset memory devices freezer blkio pids systemd"
 
 await() {
   for _ in $(seq 480); do
-    "$@" >>"$WORK/await.log" 2>&1 && return
+    "$@" >>"$WORK/await.log" 2>&1 && return 0 # in a trap, a bare return has the exit status
     sleep 0.5
   done
   echo "timed out: $*" >&2

@@ -322,8 +322,8 @@ var flagTable = []spec{
 	{group: groupUnsafe, name: "force-new-cluster", kind: kindBool, def: "false",
 		field: "ForceNewCluster",
 		help: "Turn this member into a single-member cluster with its current data. Use it only " +
-			"after permanent quorum loss, and remove it afterwards. See " +
-			"docs/disaster-recovery.md."},
+			"after permanent quorum loss, and remove it afterwards. --recover is safer. See " +
+			"docs/offline.md."},
 	{group: groupUnsafe, name: "unsafe-no-fsync", kind: kindBool, def: "false",
 		field: "UnsafeNoFsync",
 		help: "Disable fsync. For tests only: a power loss or OS crash loses acknowledged " +

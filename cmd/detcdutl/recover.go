@@ -34,7 +34,7 @@ Writes that only the lost members had are gone, so use the most recent directory
 Members in --keep-members become learners. Start them with empty data directories and
 --initial-cluster-state=existing, and then promote them.
 
-Runbook: docs/disaster-recovery.md#recover-from-quorum-loss`,
+The server's --recover does all of this on all members: see docs/disaster-recovery.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if err := revisions.check(c.ErrOrStderr(), c.Flags()); err != nil {

@@ -35,7 +35,7 @@ func restoreCommand(p *printer) *cobra.Command {
 latest state. If the bucket has several series, select one with --series. Run the command once
 per member, with the same --initial-cluster and --initial-cluster-token, and the member's own
 --name and --initial-advertise-peer-urls. The first run prints the flags that give the other
-members the same state. See docs/backup-restore.md.
+members the same state. The server's --recover does all of this: see docs/disaster-recovery.md.
 
 --from DIR replays a member's WAL, and requires --to-revision or --to-time. DIR is not modified,
 and its member may be running. The member's --retain-log sets how far back you can go. Without it,

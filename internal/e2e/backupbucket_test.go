@@ -53,7 +53,7 @@ func (b bucketUser) restoring(c *cluster, m *member) []string {
 		c.identity(m)...)
 }
 
-// restore makes the directories of all members as docs/backup-restore.md tells it: the first gets the
+// restore makes the directories of all members as docs/offline.md tells it: the first gets the
 // newest state, and says how the others get the same.
 func (b bucketUser) restore(c *cluster, flags ...string) {
 	c.t.Helper()

@@ -19,7 +19,7 @@ const (
 )
 
 const forceAgainAdvice = "To force a new cluster again, start once without --force-new-cluster, and " +
-	"then with it (see docs/disaster-recovery.md#force-a-new-cluster)"
+	"then with it (see docs/offline.md#force-a-new-cluster)"
 
 // forceIgnored reports whether --force-new-cluster is given, but already applied.
 func (s *Start) forceIgnored() bool {

@@ -337,7 +337,7 @@ func (b *Bootstrap) waitReason() string {
 		if ok && !resp.Lineage.Initialized && resp.Lineage.Base != b.base {
 			return fmt.Sprintf("for a quorum of members that were restored from the same backup, "+
 				"as the data of member %x differs from this member's; see "+
-				"docs/backup-restore.md#if-not-all-members-were-restored", uint64(id))
+				"docs/offline.md#restore-each-member", uint64(id))
 		}
 	}
 	if b.unknownToAll() {

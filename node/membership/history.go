@@ -183,7 +183,7 @@ func (h *History) recordForeign(from port.MemberID) {
 		// A bootstrap by the rules before data format 13 binds no peer.
 		h.env.Log(port.Error, "this member has no data, and its peers have bootstrapped the "+
 			"cluster without it. Set its data directory aside, and replace it; see "+
-			"docs/disaster-recovery.md#keep-the-majoritys-history", "member", from)
+			"docs/disaster-recovery.md#replace-a-member", "member", from)
 	default:
 		h.env.Log(port.Error, "rejecting a peer with a different history: members have "+
 			"bootstrapped a new cluster after losing their data, or were not all restored from "+

@@ -89,7 +89,8 @@ func (i *Salvageable) restoreCommand() string {
 func (i *Salvageable) Advice() string {
 	if !i.HasKeys() {
 		return "No keys can be salvaged. Restore a backup: `detcdutl snapshot restore FILE " +
-			"--data-dir NEW` (see docs/backup-restore.md#restore-from-a-snapshot-file)"
+			"--data-dir NEW`, or start with --recover " +
+			"(see docs/backup-restore.md#restore-from-a-snapshot-file)"
 	}
 	exception := ""
 	if i.salvage.Loss.Any() {

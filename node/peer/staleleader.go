@@ -33,8 +33,8 @@ func (a followerAhead) encode() []byte {
 
 // aheadAdvice avoids the usual comparison of the logs, which the quorum wins by its later term.
 const aheadAdvice = "Members of the quorum run on old copies of their data. To keep the " +
-	"follower's writes, and drop those that the quorum has taken since, recover with that follower " +
-	"as the only survivor, without comparing it with the others " +
+	"follower's writes, and drop those that the quorum has taken since, start all members with " +
+	"--recover, and only that follower in members= " +
 	"(see docs/disaster-recovery.md#recover-from-quorum-loss)"
 
 // recordAhead answers a follower's Raft messages only with the notice, from now on.

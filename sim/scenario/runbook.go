@@ -20,7 +20,7 @@ import (
 	"github.com/detcd/detcd/sim/world/prng"
 )
 
-// After a quorum loss the operator follows docs/disaster-recovery.md. The source of the new cluster
+// After a quorum loss the operator follows docs/offline.md. The source of the new cluster
 // may diverge from the committed log, so it runs as a history of its own. Its leader must have
 // every acknowledged write, unless the source's disk lacks committed entries.
 

@@ -73,7 +73,7 @@ func (s *migration) chain() {
 	)
 }
 
-// The members keep --initial-cluster-state=new, so only the marker prevents an empty cluster.
+// The members keep --initial-cluster-state=new, so only the setting prevents an empty cluster.
 func TestFailedRecoverySteps_OnMountPoints(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
@@ -124,6 +124,7 @@ func (s *migration) restore(bool) {
 
 func (s *migration) quorumLoss(bool) {
 	loseQuorum(s.Site, s.detcd)
+	s.detcd.Set("ETCD_BACKUP_TO=off") // the bucket may be ahead, and its refusal advises this
 	recoverFromQuorumLoss(s.Site, s.machines, false)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,12 +34,23 @@ func (s *Step) onWithFailures(machines []*Machine) (output string) {
 	return output
 }
 
-// fail stands for a step that fails, after which the machines reboot. No unit may then serve old or
-// empty data. It stops the units that were not running, so that the runbook can go on.
-func (r *Runbook) fail() {
-	if !r.setAside {
-		return
+// Reboot restarts all machines, in a run with Site.PlantFailures. None may then serve old or empty
+// data.
+func (r *Runbook) Reboot() {
+	if r.site.PlantFailures {
+		r.reboot()
 	}
+}
+
+// fail stands for a step that fails, after which the machines reboot.
+func (r *Runbook) fail() {
+	if r.setAside {
+		r.reboot()
+	}
+}
+
+// reboot ends by stopping the units that were not running, so that the runbook can go on.
+func (r *Runbook) reboot() {
 	s := r.site
 	s.T.Helper()
 	var units Cluster
@@ -59,9 +71,12 @@ func (r *Runbook) fail() {
 		defer svc.undoReboot(err != nil)
 	}
 	// Where etcd and detcd have the same ports, the one that was running gets them again.
-	if len(running) > 0 {
-		running.Kill()
-		running.Start()
+	serving := slices.DeleteFunc(slices.Clone(running), func(se *Service) bool {
+		return !se.wasReady() // it may wait for a later step
+	})
+	running.Kill()
+	if len(serving) > 0 {
+		serving.Start()
 	}
 	for _, svc := range units {
 		svc.stubActive.Store(false)
@@ -76,12 +91,7 @@ func (r *Runbook) fail() {
 // unless its member has joined.
 func (se *Service) undoReboot(wasEmpty bool) {
 	se.Kill()
-	select {
-	case <-se.ready:
-		return
-	default:
-	}
-	if wasEmpty {
+	if wasEmpty && !se.wasReady() {
 		se.Machine.Sh(fmt.Sprintf("detcdutl set-aside --data-dir=%s --wal-dir=%s",
 			se.Get("ETCD_DATA_DIR"), se.Get("ETCD_WAL_DIR")))
 	}

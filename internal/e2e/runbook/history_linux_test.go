@@ -46,14 +46,21 @@ func awaitSplit(s *runbook.Site, v *runbook.Service) {
 	awaitLogged(s, v, historiesRunbook)
 }
 
-// expectSides checks that the outputs of verify set the first member apart from the other two.
-func expectSides(s *runbook.Site, first, second, third string) {
+// compareSides begins a recovery, whose refusal must set the first member apart from the others.
+func compareSides(s *runbook.Site, m []*runbook.Machine) *recoveryRun {
 	s.T.Helper()
-	history := regexp.MustCompile(`History: .+`).FindString
-	if history(first) == "" || history(first) == history(second) ||
-		history(second) != history(third) {
-		s.T.Fatalf("verify does not tell the sides apart:\n%s\n%s\n%s", first, second, third)
-	}
+	r := beginRecovery(s)
+	r.set("from=survivors", m...)
+	r.awaitTop(m[0], "have different histories")
+	sides := regexp.MustCompile(`m\d has history (\w+) of cluster \w+, up to revision \d+`)
+	s.Eventually("the sides are logged", func() error {
+		found := sides.FindAllStringSubmatch(m[0].Service("detcd").Log(), 3)
+		if len(found) != 3 || found[0][1] == found[1][1] || found[1][1] != found[2][1] {
+			return fmt.Errorf("the log does not tell them apart: %q", found)
+		}
+		return nil
+	})
+	return r
 }
 
 func TestDifferentHistories_KeepTheSurvivor(t *testing.T) {
@@ -67,15 +74,17 @@ func TestDifferentHistories_KeepTheSurvivor(t *testing.T) {
 			awaitSplit(s, v)
 		}
 
-		r := s.Open(historiesRunbook)
-		r.Step(1).On(m...)
-		check := r.Step(2)
-		expectSides(s, check.On(m[0]), check.On(m[1]), check.On(m[2]))
+		r := compareSides(s, m)
 		s.Writer.Resume()
-		r.Step(3).Do(func() { recoverFromQuorumLoss(s, m, interrupted) })
+		if interrupted {
+			r.interrupt(m[0])
+		}
+		r.set("from=survivors members=m1", m...)
+		r.finish(m)
 
 		m[0].Sh(`test -z "$(detcdctl get stray)"`)
-		m[1].Sh("detcdutl verify --data-dir /var/lib/detcd/set-aside-1 | grep ' 1 keys'")
+		m[1].Sh("detcdutl recover --data-dir " + r.oldData())
+		m[1].Sh("detcdutl verify --data-dir " + r.oldData() + " | grep ' 1 keys'")
 	})
 }
 
@@ -93,50 +102,51 @@ func TestDifferentHistories_SalvageTheDamagedSurvivor(t *testing.T) {
 
 		const checksums = "cd /var/lib/detcd; ls; cksum member/wal/* member/snapshot/*; cd"
 		before := m[0].Sh(checksums)
-		r := openAfterRefusal(s, c[0], historiesRunbook)
+		wantRefusal(s, c[0], historiesRunbook)
 		awaitLogged(s, c[0], "its data may be the last copy")
 		if after := m[0].Sh(checksums); after != before {
 			s.T.Fatalf("the refused repair has changed the files from\n%s\nto\n%s", before, after)
 		}
 
-		r.Step(1).On(m...)
-		check := r.Step(2)
-		damaged := check.Fails(m[0])
-		if !strings.Contains(damaged, "DAMAGED") || strings.Contains(damaged, "State:") {
-			s.T.Fatalf("verify does not print what the runbook says:\n%s", damaged)
-		}
-		expectSides(s, damaged, check.On(m[1]), check.On(m[2]))
-		r.Step(3).Do(func() { salvage(s, s.Open(salvageRunbook), m, interrupted) })
+		salvage(s, s.Open(salvageRunbook), m, interrupted)
 	})
 }
 
-// One member alone is restored, with the running cluster's token.
+// restoreAlone restores the first member with the running cluster's token.
+func restoreAlone(s *runbook.Site, v *runbook.Service) {
+	v.Machine.Sh(`detcdctl --endpoints=https://127.0.0.1:2379 snapshot save backup
+		systemctl stop detcd
+		rm -r /var/lib/detcd
+		. /etc/default/detcd
+		detcdutl snapshot restore backup --data-dir /var/lib/detcd --name m1 \
+			--initial-cluster $ETCD_INITIAL_CLUSTER \
+			--initial-advertise-peer-urls $ETCD_INITIAL_ADVERTISE_PEER_URLS
+		systemctl start --no-block detcd`)
+	awaitLogged(s, v, historiesRunbook)
+	s.Writer.Await(20)
+}
+
 func TestDifferentHistories_KeepTheMajority(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
 	runbook.Run(t, func(s *runbook.Site) {
 		c, m := bootstrapDetcd(s)
-		m[0].Sh(`detcdctl --endpoints=https://127.0.0.1:2379 snapshot save backup
-			systemctl stop detcd
-			rm -r /var/lib/detcd
-			. /etc/default/detcd
-			detcdutl snapshot restore backup --data-dir /var/lib/detcd --name m1 \
-				--initial-cluster $ETCD_INITIAL_CLUSTER \
-				--initial-advertise-peer-urls $ETCD_INITIAL_ADVERTISE_PEER_URLS
-			systemctl start --no-block detcd`)
-		awaitLogged(s, c[0], historiesRunbook)
-		s.Writer.Await(20)
+		restoreAlone(s, c[0])
+		r := compareSides(s, m)
+		r.set("from=survivors members=m2,m3", m...)
+		r.finish(m)
+	})
+}
 
-		r := s.Open(historiesRunbook)
-		r.Step(1).On(m...)
-		check := r.Step(2)
-		expectSides(s, check.On(m[0]), check.On(m[1]), check.On(m[2]))
-		r.Step(3).Do(func() {
-			keep := s.Open("disaster-recovery.md#keep-the-majoritys-history")
-			keep.Step(1).On(m[1], m[2])
-			keep.Step(2).On(m[0])
-			keep.Step(3).Do(func() { repair(s, m[0]) })
-		})
+func TestDifferentHistories_KeepTheMajorityRunning(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(s *runbook.Site) {
+		c, m := bootstrapDetcd(s)
+		restoreAlone(s, c[0])
+		c[0].Stop()
+		m[0].Sh(setAside)
+		repair(s, m[0])
 	})
 }
 

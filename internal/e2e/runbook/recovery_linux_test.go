@@ -46,13 +46,19 @@ func TestReplaceMember(t *testing.T) {
 	})
 }
 
-// openAfterRefusal expects a start to fail with a link to the runbook, and opens that.
-func openAfterRefusal(s *runbook.Site, v *runbook.Service, name string) *runbook.Runbook {
+// wantRefusal expects a start to fail with a link to this section.
+func wantRefusal(s *runbook.Site, v *runbook.Service, name string) {
 	s.T.Helper()
 	_, err := v.Machine.Try("systemctl start detcd")
 	if err == nil || !strings.Contains(v.Log(), name) {
 		s.T.Fatalf("the start was not refused with a link to %s: %v", name, err)
 	}
+}
+
+// openAfterRefusal opens the runbook that a refused start links to.
+func openAfterRefusal(s *runbook.Site, v *runbook.Service, name string) *runbook.Runbook {
+	s.T.Helper()
+	wantRefusal(s, v, name)
 	return s.Open(name)
 }
 
@@ -130,59 +136,46 @@ func TestQuorumLoss(t *testing.T) {
 	})
 }
 
-// recoverFromQuorumLoss follows the runbook with the first machine as the survivor.
+// recoverFromQuorumLoss follows the runbook with the first machine as the survivor. The others
+// return later.
 func recoverFromQuorumLoss(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
-	r := s.Open("disaster-recovery.md#recover-from-quorum-loss")
-	r.Step(1).Do(func() {}) // nothing restarts by itself
-	r.Step(2).On(m[0])
-	r.Step(3).On(m[0])
-	m[2].Sh("systemctl start --no-block detcd") // an old member returns with its data
-	r.Step(4).On(m[1], m[2])
+	r := beginRecovery(s)
+	r.set("from=survivors", m[0])
+	r.awaitTop(m[0], "no response from m2 and m3")
 	if interrupted {
-		r.Step(5).InterruptAfter(1, m[0])
+		r.interrupt(m[0])
 	}
-	output := r.Step(5).On(m[0])
-	r.Step(6).On(m[0])
+	const keys = "from=survivors members=m1"
+	r.set(keys, m[0])
+	r.awaitServing(m[0])
 	s.Writer.Await(30)
-	kept := regexp.MustCompile(`--initial-cluster=(\S+)\. .* promote (\w+)`).
-		FindAllStringSubmatch(output, -1)
-	r.Fill("PEERS", kept[0][1])
-	r.Step(7).On(m[1], m[2])
-	for _, member := range kept {
-		r.Fill("ID", member[2])
-		r.Step(8).Until(m[0])
-	}
-	r.Step(9).Do(func() { checkData(s) })
+	m[0].Sh("detcdctl --endpoints=https://127.0.0.1:2379 member list | grep -c unstarted | grep -x 2")
+	m[2].Sh("systemctl start --no-block detcd") // an old member returns with its data
+	r.set(keys, m[1:]...)
+	r.finish(m)
 }
 
-func TestForceNewCluster(t *testing.T) {
+// The survivor lacks uploaded writes, so the operator corrects the setting.
+func TestQuorumLoss_TheBucketIsAhead(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
-	runbook.Twice(t, func(s *runbook.Site, interrupted bool) {
-		c, m := bootstrapDetcd(s)
-		loseQuorum(s, c)
-		seen := s.Writer.Revision()
-		forceNewCluster(s, c, m, interrupted)
-		wantReload(s, c[1], seen)
-		// The flag must work at the next quorum loss too, with no restart but the runbook's.
+	runbook.Run(t, func(s *runbook.Site) {
+		startBucket(s)
+		c, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod")
+		awaitUpload(s)
+		c[0].Stop()
+		uploaded := awaitUpload(s)
+		c.Kill()
 		s.Writer.Pause()
-		catchUp(s, c[0])
-		c[1:].Kill()
-		s.Writer.Resume()
-		forceNewCluster(s, c, m, false)
-	})
-}
+		s.Writer.MayLoseAfter(uploaded)
 
-func forceNewCluster(s *runbook.Site, c runbook.Cluster, m []*runbook.Machine, interrupted bool) {
-	r := s.Open("disaster-recovery.md#force-a-new-cluster")
-	r.Step(1).Do(c.Stop)
-	if interrupted {
-		r.Step(2).InterruptAfter(2, m[0])
-		s.Writer.Await(10)
-		c[0].Kill()
-	}
-	r.Step(2).On(m[0])
-	r.Step(3).Do(func() { addWiped(s, m[1:]) })
+		r := beginRecovery(s)
+		r.set("from=survivors members=m1", m[0])
+		awaitLogged(s, c[0], "Recover from the bucket, with series=")
+		series := regexp.MustCompile(`with (series=\w+)`).FindStringSubmatch(c[0].Log())[1]
+		r.set("from=s3://backups/prod members=m1 "+series, m...)
+		r.finish(m)
+	})
 }
 
 // Each member is stopped, copied and started in turn. Later all copies are put back.
@@ -213,22 +206,15 @@ func TestRestoreFromVolumeSnapshots(t *testing.T) {
 		}
 		s.Writer.Resume()
 
-		r := s.Open("disaster-recovery.md#restore-from-volume-snapshots")
-		r.Step(1).On(m...)
-		r.Step(2).Do(func() {}) // they are in place
-		newest := mostRecentFirst(s, m, r.Step(3))[0]
-		if newest != m[0] {
-			s.T.Fatalf("the runbook chooses the older copy on %s", newest.Name)
+		r := beginRecovery(s)
+		r.set("from=survivors", m[1:]...)
+		if interrupted {
+			r.interrupt(m[1])
+			r.set("from=survivors", m[1])
 		}
-		r.Step(4).Do(func() { recoverFromQuorumLoss(s, m, interrupted) })
+		r.set("from=survivors", m[0])
+		r.finish(m)
 	})
-}
-
-func addWiped(s *runbook.Site, machines []*runbook.Machine) {
-	for _, m := range machines {
-		m.Sh(setAside)
-		addMember(s, m, false)
-	}
 }
 
 func TestSalvage(t *testing.T) {
@@ -258,17 +244,19 @@ const salvageRunbook = "disaster-recovery.md#salvage-a-damaged-member"
 
 // salvage follows that runbook on the first machine.
 func salvage(s *runbook.Site, r *runbook.Runbook, m []*runbook.Machine, interrupted bool) {
-	output := r.Step(1).On(m[0])
+	var recovery *recoveryRun
+	r.Step(1).Do(func() {
+		recovery = beginRecovery(s)
+		recovery.set("from=survivors members=m1", m...)
+		recovery.awaitTop(m[0], "the data of m1 is damaged")
+	})
+	output := r.Step(2).On(m[0])
 	r.Fill("REVISION", regexp.MustCompile(`up to revision (\d+)`).FindStringSubmatch(output)[1])
-	r.Fill("OLD", setAsideName(r.Step(2).On(m...), m[0]))
+	r.Fill("OLD", setAsideName(output, m[0]))
 	if interrupted {
 		r.Step(3).InterruptAfter(1, m[0])
 		r.Step(2).On(m[0])
 	}
 	r.Step(3).On(m[0])
-	r.Step(4).On(m[0])
-	r.Step(5).Do(func() {
-		addWiped(s, m[1:])
-		checkData(s)
-	})
+	recovery.finish(m)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"filippo.io/age"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -98,19 +99,55 @@ func TestRestoreFromBucket(t *testing.T) {
 	})
 }
 
-// restoreFromBucket follows that runbook. With a proxy, it stalls and kills the first download.
+// A mistake is undone in a running cluster with encrypted backups. Only m3 names a readable key.
+func TestRestoreFromBucket_APointInTime(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(s *runbook.Site) {
+		key, err := age.GenerateX25519Identity()
+		if err != nil {
+			t.Fatal(err)
+		}
+		startBucket(s)
+		_, m := bootstrapDetcd(s, "ETCD_BACKUP_TO=s3://backups/prod",
+			"ETCD_BACKUP_RECIPIENT="+key.Recipient().String())
+		m[2].Sh("echo " + key.String() + " > /etc/detcd/key.txt")
+		s.Writer.Pause()
+		time.Sleep(2 * time.Second) // separates the point from the writes on both sides
+		point := time.Now().UTC().Format(time.RFC3339Nano)
+		time.Sleep(2 * time.Second)
+		m[0].Sh("detcdctl del --prefix app/")
+
+		r := beginRecovery(s)
+		for _, machine := range m {
+			r.set("from=s3://backups/prod to-time="+point+" identity="+
+				machine.Path("/etc/detcd/key.txt"), machine)
+		}
+		r.finish(m)
+	})
+}
+
+// restoreFromBucket follows the runbook. With a proxy, it stalls and kills the first download.
 func restoreFromBucket(
 	s *runbook.Site, m []*runbook.Machine, uploaded int64, proxy *buckettest.Proxy,
 ) {
-	r := s.Open("backup-restore.md#restore-from-a-bucket")
-	r.Step(1).On(m...)
 	s.Writer.Pause()
-	logged := regexp.MustCompile(`"series":"(\w+)"`).FindAllStringSubmatch(r.Step(2).On(m[0]), -1)
+	first := m[0].Service("detcd")
+	logged := regexp.MustCompile(`this cluster's backup series".*"series":"(\w+)"`).
+		FindAllStringSubmatch(first.Log(), -1)
 	series := logged[len(logged)-1][1] // the latest line
-	_, revision := lastUpload(m[0].Sh("detcdutl backup list s3://backups/prod --series " + series))
+	const list = "detcdutl backup list s3://backups/prod"
+	_, revision := lastUpload(m[0].Sh(list + " --series " + series))
 	s.Writer.MayLoseAfter(max(revision, uploaded))
-	r.Fill("ID", series)
-	r.Step(3).On(m...)
+	seen := s.Writer.Revision()
+
+	r := beginRecovery(s)
+	keys := "from=s3://backups/prod"
+	if strings.Count(m[0].Sh(list), "Series ") > 1 {
+		r.set(keys, m...)
+		awaitLogged(s, first, "series="+series)
+		keys += " series=" + series
+	}
 	if proxy != nil {
 		proxy.SetFaults(func(_ int, request *http.Request) buckettest.Fault {
 			if strings.Contains(request.URL.Path, "/log/") {
@@ -118,18 +155,13 @@ func restoreFromBucket(
 			}
 			return buckettest.None
 		})
-		job := r.Step(4).Start(m[0])
-		job.Await("Retrying: ")
-		job.Kill()
+		r.set(keys, m...)
+		awaitLogged(s, first, "Retrying: ")
+		r.interrupt(m[0])
 		proxy.SetFaults(nil)
-		r.Step(3).On(m[0])
 	}
-	seen := s.Writer.Revision()
-	output := r.Step(4).On(m[0])
-	r.Fill("FLAGS", regexp.MustCompile(`in parallel, use: (.*)`).FindStringSubmatch(output)[1])
-	r.Step(5).On(m[1:]...)
-	r.Step(6).On(m...)
-	r.Step(7).Do(func() { checkData(s) })
+	r.set(keys, m...)
+	r.finish(m)
 	wantReload(s, m[1].Service("detcd"), seen)
 }
 
@@ -212,28 +244,31 @@ func TestRestoreFromSnapshotFile(t *testing.T) {
 	})
 }
 
-func restoreFromFile(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
+// saveSnapshot follows that runbook, awaits later writes, and returns a revision that the file has.
+func saveSnapshot(s *runbook.Site, m *runbook.Machine) int64 {
 	s.Writer.Await(20)
-	saved := catchUp(s, m[0].Service("detcd"))
-	s.Open("backup-restore.md#save-a-snapshot-file").Step(1).On(m[0])
-	m[0].Sh("detcdctl put " + runbook.OldKey + " x")
+	saved := catchUp(s, m.Service("detcd"))
+	s.Open("backup-restore.md#save-a-snapshot-file").Step(1).On(m)
+	m.Sh("detcdctl put " + runbook.OldKey + " x")
 	s.Writer.Await(20)
+	return saved
+}
 
-	r := s.Open("backup-restore.md#restore-from-a-snapshot-file")
-	r.Step(1).Do(func() { m[0].Copy("/root/backup.db", m[1:]...) })
-	r.Step(2).On(m...)
+func restoreFromFile(s *runbook.Site, m []*runbook.Machine, interrupted bool) {
+	saved := saveSnapshot(s, m[0])
+	m[0].Sh("mv backup.db /mnt/backup.db")
 	s.Writer.Pause()
 	s.Writer.MayLoseAfter(saved)
-	r.Step(3).On(m...)
-	if interrupted {
-		r.Step(4).KillOnceExists("/var/lib/detcd/member", m[0])
-		r.Step(3).On(m[0])
-		r.Step(4).InterruptAfter(1, m[1])
-		r.Step(3).On(m[1])
-	}
 	seen := s.Writer.Revision()
-	r.Step(4).On(m...)
-	r.Step(5).On(m...)
-	r.Step(6).Do(func() { checkData(s) })
+
+	r := beginRecovery(s)
+	keys := "from=" + m[0].Path("/mnt/backup.db")
+	r.set(keys, m[0])
+	r.awaitTop(m[0], "a quorum still runs, on m2 and m3")
+	if interrupted {
+		r.interrupt(m[1])
+	}
+	r.set(keys, m[1:]...)
+	r.finish(m)
 	wantReload(s, m[1].Service("detcd"), seen)
 }

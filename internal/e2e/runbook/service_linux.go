@@ -154,6 +154,18 @@ func (se *Service) Stop() { Cluster{se}.Stop() }
 // Kill sends SIGKILL, and waits for the exit.
 func (se *Service) Kill() { processtest.Kill(se.member) }
 
+// wasReady reports whether the latest process has notified systemd.
+func (se *Service) wasReady() bool {
+	se.mu.Lock()
+	defer se.mu.Unlock()
+	select {
+	case <-se.ready:
+		return true
+	default:
+		return false
+	}
+}
+
 // IsRunning reports whether the service has a process.
 func (se *Service) IsRunning() bool { return se.member.IsRunning() }
 

@@ -131,6 +131,8 @@ var allAdvice = []advice{
 	{"node/boot/start.go", "detcd --data-dir %s", "the directory is the Dir of an embedded member",
 		"embed TestServer_DoesNotBootstrapBesideAnEmbeddedMember"},
 	{"node/boot/force.go", "--force-new-cluster", "the flag was carried out, and is to be dropped", "internal/e2e TestForceNewCluster"},
+	{"node/boot/recovery.go", "--force-new-cluster", "it is given beside --recover",
+		"internal/e2e/runbook TestQuorumLoss_WithForceNewCluster"},
 	{"node/membership/history.go", "--force-new-cluster",
 		"a wiped first member has bootstrapped again", "netio/server TestFirstMember_IsWiped"},
 	{"node/offline/compare.go", "--compare-with", "a cluster is begun with the data of one of several members", "cmd/detcdutl TestBeginningFromAMemberThatLags"},

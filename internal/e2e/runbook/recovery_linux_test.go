@@ -155,6 +155,23 @@ func recoverFromQuorumLoss(s *runbook.Site, m []*runbook.Machine, interrupted bo
 	r.finish(m)
 }
 
+// The operator has set etcd's flag too, and removes it when the start is refused.
+func TestQuorumLoss_WithForceNewCluster(t *testing.T) {
+	runbook.Long(t)
+	t.Parallel()
+	runbook.Run(t, func(s *runbook.Site) {
+		c, m := bootstrapDetcd(s)
+		loseQuorum(s, c)
+		c[0].Set("ETCD_FORCE_NEW_CLUSTER=true")
+		r := beginRecovery(s)
+		r.set("from=survivors members=m1", m[0])
+		awaitLogged(s, c[0], "both create a cluster: remove one")
+		c[0].Set("ETCD_FORCE_NEW_CLUSTER=false")
+		r.set("from=survivors members=m1", m...)
+		r.finish(m)
+	})
+}
+
 // The survivor lacks uploaded writes, so the operator corrects the setting.
 func TestQuorumLoss_TheBucketIsAhead(t *testing.T) {
 	runbook.Long(t)

@@ -52,8 +52,8 @@ func (r *recoveryRun) awaitTop(m *runbook.Machine, text string) {
 func (r *recoveryRun) awaitServing(machines ...*runbook.Machine) {
 	r.site.T.Helper()
 	for _, m := range machines {
-		awaitLogged(r.site, m.Service("detcd"), `is kept","recovery":"`+r.name)
 		m.Service("detcd").Start()
+		m.Sh("grep -x 'done " + r.name + "' /var/lib/detcd/member/RECOVERIES")
 	}
 }
 

@@ -143,6 +143,8 @@ function Review({ name, kv, draft, value, done, reload, children }: Target & {
 }) {
   const [error, setError] = useState<Error | null>(null);
   const [forGood, setForGood] = useState(false);
+  /** A write's success closes the editor, so nothing may be typed in the meantime. */
+  const [saving, setSaving] = useState(false);
   /** The mod revision that the user has agreed to replace. */
   const [agreed, agree] = useState(draft.base);
   const typed = draft.text !== null;
@@ -156,10 +158,12 @@ function Review({ name, kv, draft, value, done, reload, children }: Target & {
     : rule.then === 'ask' && forGood ? { value, lease: noLease } : null;
   const same = kv?.value === value && kv.lease === lease;
   const put = async () => {
+    setSaving(true);
     if (await writeIfSame(name, kv, to!)) return done('Key saved.');
     reload();
     throw new Error('Not saved: another client modified this key.');
   };
+  const failed = (e: Error) => { setSaving(false); setError(e); left.again(); };
   return (
     <>
       {error && <p class="note bad" role="alert">{explain(error)}</p>}
@@ -181,9 +185,9 @@ function Review({ name, kv, draft, value, done, reload, children }: Target & {
       <Trouble error={left.error} />
       <KubernetesWarning name={name} />
       <div class="row actions">
-        <WriteButton kind="primary" write={put} failed={(e) => { setError(e); left.again(); }}
+        <WriteButton kind="primary" write={put} failed={failed}
           disabled={same || !to || (mod !== draft.base && mod !== agreed)}>Save</WriteButton>
-        {children}
+        {!saving && children}
         {!writable.value && <span class="dim">Turn on "Allow writes" to save.</span>}
       </div>
     </>

@@ -75,6 +75,22 @@ export default {
     await shows(value(page), 'other');
   },
 
+  async 'a draft cannot change while it is being saved'() {
+    await put('edit/slow', 'old');
+    const page = await openToEdit('edit/slow');
+    const held = Promise.withResolvers();
+    await page.route('**/kv/txn', held.resolve);
+    await review(page, 'new');
+    await button(page, 'Save').click();
+    const route = await held.promise;
+    await page.locator('[aria-busy=true]').waitFor();
+    // The response closes the editor, with all that was typed in the meantime.
+    same(await button(page, 'Back to editor').count(), 0);
+    await route.abort();
+    await button(page, 'Back to editor').click();
+    same(await editor(page).inputValue(), 'new');
+  },
+
   async 'no refresh or second click lifts the conflict check'() {
     await put('edit/shared', 'old');
     const page = await openToEdit('edit/shared');

@@ -53,7 +53,7 @@ func (r *recoveryRun) awaitServing(machines ...*runbook.Machine) {
 	r.site.T.Helper()
 	for _, m := range machines {
 		m.Service("detcd").Start()
-		m.Sh("grep -x 'done " + r.name + "' /var/lib/detcd/member/RECOVERIES")
+		m.Sh("grep '^done " + r.name + "' /var/lib/detcd/member/RECOVERIES")
 	}
 }
 

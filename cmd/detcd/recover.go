@@ -76,14 +76,14 @@ const recoverFileInterval = time.Second
 
 // watch polls the file while a server runs with the current setting. If that server must restart,
 // it cancels the returned context, and sends a signal. changed ends the watch, and reports that.
-func (r recoverySource) watch(ctx context.Context, current *recovery.Setting, cfg *config.Member,
-	signals chan os.Signal) (_ context.Context, changed func() bool) {
+func (r recoverySource) watch(ctx context.Context, current *recovery.Setting, dataDir string,
+	log func() *zap.Logger, signals chan os.Signal) (_ context.Context, changed func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	fired := false
 	if r.file != "" {
 		watcher.Go(func() {
-			if fired = r.awaitChange(ctx, current, cfg.DataDir, cfg.Logger); fired {
+			if fired = r.awaitChange(ctx, current, dataDir, log); fired {
 				cancel()
 				select {
 				case signals <- recoveryChanged{}:
@@ -105,7 +105,7 @@ func (r recoverySource) watch(ctx context.Context, current *recovery.Setting, cf
 // awaitChange returns true once the file changes from or to a recovery that is not done. A value
 // must be read twice, as a file that is being written may lack its last keys.
 func (r recoverySource) awaitChange(
-	ctx context.Context, current *recovery.Setting, dataDir string, log *zap.Logger,
+	ctx context.Context, current *recovery.Setting, dataDir string, log func() *zap.Logger,
 ) bool {
 	previous, logged := current, ""
 	for {
@@ -123,7 +123,7 @@ func (r recoverySource) awaitChange(
 		switch {
 		case err != nil && err.Error() != logged:
 			logged = err.Error()
-			log.Error("ignoring the change of --recover-file; correct it before the next start",
+			log().Error("ignoring the change of --recover-file; correct it before the next start",
 				zap.Error(err))
 		case err != nil, reflect.DeepEqual(next, current):
 		case reflect.DeepEqual(next, previous) && (isDue(next) || isDue(current)):

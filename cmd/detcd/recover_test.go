@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/disk"
 	"github.com/detcd/detcd/node/recovery"
 	"github.com/detcd/detcd/node/storage/datadir"
@@ -59,8 +58,7 @@ func TestRecoverFile_OnlyARecoveryThatIsDueRestartsTheMember(t *testing.T) {
 		}
 		synctest.Test(t, func(t *testing.T) {
 			signals := make(chan os.Signal, 1)
-			cfg := &config.Member{DataDir: dir, Logger: zap.NewNop()}
-			_, changed := source.watch(t.Context(), current, cfg, signals)
+			_, changed := source.watch(t.Context(), current, dir, zap.NewNop, signals)
 			time.Sleep(time.Minute)
 			if signaled := len(signals) > 0; changed() != c.restarts || signaled != c.restarts {
 				t.Errorf("from %q to %q: the member restarts: %v", c.from, c.to, signaled)

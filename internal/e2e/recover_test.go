@@ -167,7 +167,16 @@ func TestRecover_FromABucketByAFile(t *testing.T) {
 	first := seriesOf(t, c.leader(), "")
 	awaitAllUploaded(t, c.leader())
 
-	set("undo from=%s to-revision=%d", bucket, revision)
+	set("undo from=")
+	eventually(t, "the invalid setting is an event", func() error {
+		out, err := output(processtest.ThisBuild.Binary(t, "detcdctl"), "events",
+			"--endpoints="+c.members[0].client)
+		if !strings.Contains(out, "--recover-file") {
+			return fmt.Errorf("the events are %s, error %v", out, err)
+		}
+		return nil
+	})
+	set("undo from=%s series=%s to-revision=%d", bucket, first, revision)
 	for _, m := range c.members {
 		awaitLine(t, m, "this member is recovered")
 	}

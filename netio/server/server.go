@@ -123,6 +123,9 @@ func startOnce(ctx context.Context, c config.Member, options Options, pool *list
 	recent := events.NewList()
 	lines := &logging.Lines{Unredacted: recent.Core()}
 	c.Logger = lines.Wrap(c.Logger)
+	if options.UseLogger != nil {
+		options.UseLogger(c.Logger)
+	}
 	s := &instance{config: c, options: options, log: c.Logger, events: recent}
 	s.metrics = metrics.New(c.WarnApplyDuration)
 	s.joined = make(chan struct{})

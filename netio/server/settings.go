@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/detcd/detcd/netio/config"
 	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/node"
@@ -25,6 +27,8 @@ type Options struct {
 	// ReportedFlags are the command line's flags for `detcdctl report`, as --name=value. They must
 	// be safe to share.
 	ReportedFlags []string
+	// UseLogger, unless nil, receives at each opening the logger whose errors become events.
+	UseLogger func(*zap.Logger)
 	// Recovery, unless nil, precedes the start. It is here, as only a program can read backups.
 	Recovery *Recovery
 }

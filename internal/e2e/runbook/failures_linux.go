@@ -72,7 +72,7 @@ func (r *Runbook) reboot() {
 	}
 	// Where etcd and detcd have the same ports, the one that was running gets them again.
 	serving := slices.DeleteFunc(slices.Clone(running), func(se *Service) bool {
-		return !se.wasReady() // it may wait for a later step
+		return se.Get("ETCD_RECOVER") != "" && !se.wasReady() // it may wait for a later step
 	})
 	running.Kill()
 	if len(serving) > 0 {

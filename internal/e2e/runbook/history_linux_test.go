@@ -132,7 +132,9 @@ func TestDifferentHistories_KeepTheMajority(t *testing.T) {
 	runbook.Run(t, func(s *runbook.Site) {
 		c, m := bootstrapDetcd(s)
 		restoreAlone(s, c[0])
-		r := compareSides(s, m)
+		r := beginRecovery(s)
+		r.set("from=survivors", m...)
+		r.awaitTop(m[1], "restored by hand at m1")
 		r.set("from=survivors members=m2,m3", m...)
 		r.finish(m)
 	})

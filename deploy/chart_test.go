@@ -223,6 +223,9 @@ func TestChart_RefusesBadValues(t *testing.T) {
 		recovery + "survivor":                    "from",
 		recovery + `/a"b`:                        "from",
 
+		"tls.enabled=false,tls.users={a}":                                        "need tls.enabled",
+		"networkPolicy.enabled=false,networkPolicy.clients[0].ipBlock.cidr=::/0": "needs network",
+
 		"fullnameOverride=" + strings.Repeat("x", 47):                 "at most 46",
 		recovery + "survivors,recovery.members={detcd-3}":             "but the pods are",
 		recovery + "survivors,recovery.toEntry=1":                     "only to a bucket",

@@ -37,6 +37,7 @@ func (a *app) chartHookCommand() *cobra.Command {
 	members.Flags().StringVar(&u.TLS, "tls", "", "off, chart or cert-manager")
 	members.Flags().StringVar(&u.PodTemplate, "pod-template", "", "hash of the pod template")
 	members.Flags().StringVar(&u.Recovery, "recovery", "", "content of --recover-file")
+	members.Flags().BoolVar(&u.Rollback, "rollback", false, "the values are an earlier revision's")
 
 	var c charthook.Certificates
 	certs := command("certs", "Create or renew the Secrets with the certificates",

@@ -22,11 +22,12 @@ func restartWith(setting string, members ...*member) {
 	}
 }
 
-// awaitTop waits until `top` shows this text for a member that does not serve.
-func awaitTop(t *testing.T, m *member, want string) {
+// awaitTop waits until `top` shows this text for a member.
+func awaitTop(t *testing.T, m *member, want string, flags ...string) {
 	t.Helper()
 	eventually(t, "top shows "+want, func() error {
-		out, err := output(processtest.ThisBuild.Binary(t, "detcdctl"), "top", "--endpoints="+m.client)
+		out, err := output(processtest.ThisBuild.Binary(t, "detcdctl"),
+			append([]string{"top", "--endpoints=" + m.client}, flags...)...)
 		text := strings.Join(strings.Fields(fmt.Sprint(out, err)), " ")
 		if !strings.Contains(text, want) {
 			return fmt.Errorf("it shows %s", text)

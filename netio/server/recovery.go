@@ -68,11 +68,11 @@ type recoveryStage struct {
 	standIn   *apiserver.StandIn
 	transport *transport.Transport
 	published atomic.Pointer[publishedReport]
-	lastDial  atomic.Pointer[dial]
+	lastDial  atomic.Pointer[peerDial]
 }
 
-// dial is a running member's attempt to connect.
-type dial struct {
+// peerDial is a running member's attempt to connect.
+type peerDial struct {
 	cluster uint64
 	at      time.Time
 }
@@ -111,7 +111,7 @@ func (s *recoveryStage) open(server *Server) (err error) {
 	s.transport = transport.New(transport.Config{Self: 1, Cluster: rand.Uint64() | 1,
 		Listeners: s.sockets.listeners, TLS: s.sockets.tls, HTTPHandler: s,
 		Logger:    logging.NewPort(zap.NewNop()),
-		Dialed:    func(cluster uint64) { s.lastDial.Store(&dial{cluster, time.Now()}) },
+		Dialed:    func(cluster uint64) { s.lastDial.Store(&peerDial{cluster, time.Now()}) },
 		LocalAddr: localAddr(c, log), ElectionTimeout: c.ElectionTimeout,
 		MaxPendingConns: s.descriptors.MaxPendingConns})
 	s.sockets.listeners = nil

@@ -152,7 +152,7 @@ func (r *recoverer) prepare(setting recovery.Setting) (err error) {
 		return err
 	case r.report.Data == nil && r.ClusterImplied && r.Reachable:
 		return errClusterUnknown // or each empty member would found its own cluster
-	case !r.report.HasData():
+	case r.report.Data == nil:
 		if err := r.Peers.Wait(ListenTime); err != nil {
 			return err
 		}
@@ -176,9 +176,9 @@ func (r *recoverer) openOrMoveWAL() error {
 }
 
 // survey reads the old data. An error that proves no damage ends a recovery that needs that data.
-func (r *recoverer) survey() error {
-	ident, known, err := r.readIdentity()
-	if !known { // the exchange replaces a damaged IDENTITY
+func (r *recoverer) survey() (err error) {
+	ident, known, _ := r.readIdentity() // the exchange replaces a damaged IDENTITY
+	if !known {
 		id, _, _, _ := wal.ReadIdentity(r.FileSystem.Disk(r.Dir.LogPath())) // Survey reports it
 		ident.Cluster = id.Cluster
 	}

@@ -232,19 +232,22 @@ func (r *round) checkPresent() Decision {
 // checkFirstAttempt keeps wiped members from repeating a recovery that silent ones remember. Like a
 // bootstrap, it needs all initial members, unless a bucket has a record.
 func (r *round) checkFirstAttempt() Decision {
-	if slices.ContainsFunc(r.listed, (*Response).HasData) {
+	if slices.ContainsFunc(r.listed, func(m *Response) bool { return m.Data != nil }) {
 		return Decision{}
 	}
 	if dialed := names(r.listed, func(m *Response) bool {
-		return m.Dialer != 0 && !hasCluster(r.all, m.Dialer)
+		// Only a member list shows whether the dialer's cluster has a quorum.
+		return m.Dialer != 0 && !slices.ContainsFunc(r.all, func(o *Response) bool {
+			return o.MemberList != nil && o.Cluster == m.Dialer
+		})
 	}); dialed != "" {
 		return wait("a running cluster tries to reach %s, and --initial-cluster lacks its "+
 			"members. List them there, or stop them", dialed)
 	}
 	silent := names(r.initial, func(m *Response) bool { return m.Report == nil })
 	if silent != "" && r.Source == File {
-		return wait("all listed members are empty, and %s may have recovered already. Start each, "+
-			"or remove it from --initial-cluster on all members", silent)
+		return wait("no listed member has intact data, and %s may have recovered already. Start "+
+			"each, or remove it from --initial-cluster on all members", silent)
 	}
 	return Decision{}
 }

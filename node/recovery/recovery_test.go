@@ -93,6 +93,8 @@ func TestDecide(t *testing.T) {
 			Wait, "not in --initial-cluster"},
 		"an unlisted member waits": {survivors + " members=a", Report{Data: short, Claim: Built},
 			Report{Data: short}, nil, Wait, "b must confirm"},
+		"its old cluster dials": {file, Report{Backup: "1", Cluster: 1, Dialer: 1, Damaged: "x"},
+			Report{}, nil, Wait, "tries to reach a"},
 		"a rival has built": {file, Report{Backup: "1", Claim: Built},
 			Report{Backup: "1", Claim: Built, Pledged: true}, nil, Wait, "give up"},
 		"its place is taken": {file, Report{Cluster: 1, Data: short},

@@ -10,6 +10,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/detcd/detcd/node/recovery"
 )
 
 // maxReplicas is the limit of the chart's schema.
@@ -23,6 +25,8 @@ type Upgrade struct {
 	// PodTemplate is a hash of the members' pod template.
 	PodTemplate string
 	Recovery    string
+	// Rollback is set if the values are an earlier revision's.
+	Rollback bool
 }
 
 // Dialer connects to members as root. The caller calls disconnect after use.
@@ -34,11 +38,18 @@ func (r *Release) PrepareMembers(ctx context.Context, u Upgrade, dial Dialer) er
 	if u.Replicas < 1 || u.Replicas > maxReplicas {
 		return fmt.Errorf("--replicas must be from 1 to %d", maxReplicas)
 	}
+	setting, err := recovery.Parse(u.Recovery)
+	if err != nil { // each member would refuse its next start
+		return fmt.Errorf("invalid recovery values: %w", err)
+	}
 	state, err := get[configMap](ctx, r.api, "configmaps/"+r.name)
 	if err != nil || state == nil { // Argo CD runs this hook before the installation too
 		return err
 	}
 	c, err := r.changeOf(state, u)
+	previous, _ := recovery.Parse(state.Data[keyRecovery]) // an invalid one has not run
+	c.editsRecovery = c.recovers && setting != nil && previous != nil &&
+		previous.Name == setting.Name && previous.ID() != setting.ID()
 	var ready []bool
 	if err == nil {
 		err = r.retry(ctx, func() error { // a pod may only be restarting
@@ -74,6 +85,7 @@ func (r *Release) changeOf(state *configMap, u Upgrade) (change, error) {
 		from: from, to: u.Replicas,
 		restarts:     u.PodTemplate != state.Data[keyPodTemplate],
 		recovers:     u.Recovery != "" && u.Recovery != state.Data[keyRecovery],
+		rollsBack:    u.Rollback,
 		bootstrapped: state.Data[keyState] != "",
 	}
 	switch {

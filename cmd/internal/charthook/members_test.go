@@ -44,13 +44,13 @@ func (c *fakeCluster) MemberAddAsLearner(_ context.Context, urls []string) (
 func TestPrepareMembers(t *testing.T) {
 	const deleted = "DELETE persistentvolumeclaims/data-kv-"
 	for name, c := range map[string]struct {
-		pods           string // see newRelease
-		listed         string // the pods that are members, by default all; "none" fails the call
-		to             int
-		restarts       bool
-		recovery, tls  string
-		unbootstrapped bool
-		steps, refusal string
+		pods               string // see newRelease
+		listed             string // the pods that are members, by default all; "none" fails the call
+		to                 int
+		restarts, rollback bool
+		recovery, tls      string
+		unbootstrapped     bool
+		steps, refusal     string
 	}{
 		"nothing changes":       {pods: "-++", to: 3},
 		"restart":               {pods: "+++", to: 3, restarts: true},
@@ -79,14 +79,20 @@ func TestPrepareMembers(t *testing.T) {
 		"revert a stuck growth":     {pods: "+--", to: 1, steps: "remove 2,remove 1"},
 		"keep a running pod's data": {pods: "++-", listed: "01", to: 3, steps: "add 2"},
 
-		"recover":           {pods: "-++", listed: "1", to: 3, restarts: true, recovery: "new"},
-		"recover and scale": {pods: "+++", to: 1, recovery: "new", refusal: "scale afterwards"},
-		"change TLS":        {pods: "+++", to: 3, tls: "off", refusal: "TLS cannot change"},
+		"recover":            {pods: "-++", listed: "1", to: 3, restarts: true, recovery: "new from=/a"},
+		"recover and scale":  {pods: "+++", to: 1, recovery: "new from=/a", refusal: "scale afterwards"},
+		"correct a recovery": {pods: "---", to: 3, recovery: "old from=/b"},
+		"edit a done one":    {pods: "+++", to: 3, recovery: "old from=/b", refusal: "a new name"},
+		"invalid recovery":   {pods: "---", to: 3, recovery: "new from=b", refusal: "invalid"},
+		"roll back":          {pods: "+++", to: 3, rollback: true},
+		"roll back to a recovery": {pods: "+++", to: 3, rollback: true, recovery: "new from=/a",
+			refusal: "would replace"},
+		"change TLS": {pods: "+++", to: 3, tls: "off", refusal: "TLS cannot change"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, api := newRelease(t, c.pods)
 			state := map[string]string{keyReplicas: fmt.Sprint(len(c.pods)), keyTLS: "chart",
-				keyPodTemplate: "false", keyRecovery: "old", keyState: "existing"}
+				keyPodTemplate: "false", keyRecovery: "old from=/a", keyState: "existing"}
 			if c.unbootstrapped {
 				delete(state, keyState)
 			}
@@ -107,7 +113,8 @@ func TestPrepareMembers(t *testing.T) {
 				return cluster, func() error { return nil }, nil
 			}
 			err := r.PrepareMembers(t.Context(), Upgrade{
-				Replicas: c.to, TLS: cmp.Or(c.tls, "chart"), Recovery: cmp.Or(c.recovery, "old"),
+				Replicas: c.to, TLS: cmp.Or(c.tls, "chart"), Recovery: cmp.Or(c.recovery, "old from=/a"),
+				Rollback:    c.rollback,
 				PodTemplate: fmt.Sprint(c.restarts || c.to != len(c.pods)),
 			}, dial)
 			if (err != nil) != (c.refusal != "") || !strings.Contains(fmt.Sprint(err), c.refusal) {

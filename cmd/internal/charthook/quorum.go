@@ -1,6 +1,7 @@
 package charthook
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -12,8 +13,11 @@ type change struct {
 	// restarts is set if the pod template changes, as it does with the number.
 	restarts bool
 	// recovers is set if the upgrade begins a recovery.
-	recovers     bool
-	bootstrapped bool
+	recovers bool
+	// editsRecovery is set if that has the previous one's name, and other values.
+	editsRecovery bool
+	rollsBack     bool
+	bootstrapped  bool
 }
 
 func majority(of int) int { return of/2 + 1 }
@@ -37,6 +41,12 @@ func (r *Release) checkQuorum(c change, ready []bool) error {
 	resizes := c.from != c.to
 	isDown := !hasQuorum(ready)
 	switch {
+	case c.editsRecovery && !isDown:
+		return errors.New("the members serve, so this recovery may have run, and they would not " +
+			"restart with other values. Clear recovery.name and recovery.from, or use a new name")
+	case c.recovers && c.rollsBack && !isDown:
+		return errors.New("that revision has a recovery, which would replace the cluster if it " +
+			"has not run. Upgrade to those values without the recovery instead")
 	case !resizes && (isDown || c.recovers), isDown && !c.bootstrapped:
 		return nil // the upgrade may be the repair
 	case isDown:

@@ -104,7 +104,7 @@ func TestRestoreFromBucket_APointInTime(t *testing.T) {
 	runbook.Long(t)
 	t.Parallel()
 	runbook.Run(t, func(s *runbook.Site) {
-		key, err := age.GenerateX25519Identity()
+		key, err := age.GenerateHybridIdentity()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,6 +29,8 @@ labels:
 {{- define "detcd.tls" -}}
 {{- if and .Values.tls.certManager (not .Values.tls.enabled) -}}
 {{- fail "tls.certManager needs tls.enabled" -}}
+{{- else if and (not .Values.tls.enabled) (or .Values.tls.users .Values.tls.extraHosts .Values.tls.rotateCA) -}}
+{{- fail "tls.users, tls.extraHosts and tls.rotateCA need tls.enabled" -}}
 {{- else if and .Values.tls.certManager .Values.tls.rotateCA -}}
 {{- fail "tls.rotateCA cannot rotate the CAs of cert-manager" -}}
 {{- end -}}

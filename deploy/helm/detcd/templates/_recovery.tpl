@@ -16,7 +16,7 @@ The content of --recover-file. The members stop serving once they read it, so mi
 {{- $pods := list -}}
 {{- range until (int $.Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" (include "detcd.name" $) .) }}{{ end -}}
 {{- range splitList "," (join "," .) -}}
-{{- if not (has . $pods) }}{{ fail (printf "recovery.members has %q, but the pods are %s" . (join ", " $pods)) }}{{ end -}}
+{{- if not (has . $pods) }}{{ fail (printf "recovery.members has %q, but the pods are %s. If the recovery is done, clear recovery.name and recovery.from" . (join ", " $pods)) }}{{ end -}}
 {{- end -}}
 {{- $words = append $words (printf "members=%s" (join "," .)) -}}
 {{- end -}}

@@ -12,14 +12,16 @@ before each sync, and post-install and post-upgrade hooks after it.
   resources: [configmaps]
   verbs: [get]
   resourceNames: [{{ $name }}]
+{{- with untilStep 1 (int .Values.replicas) 1 }}
 - apiGroups: [""]
   resources: [persistentvolumeclaims, pods]
-  verbs: [get, delete]
+  verbs: [delete]
   resourceNames:
-    {{- range until (int .Values.replicas) }}
+    {{- range . }}
     - {{ $name }}-{{ . }}
     - data-{{ $name }}-{{ . }}
     {{- end }}
+{{- end }}
 {{- if eq (include "detcd.tls" .) "chart" }}
 {{ include "detcd.certsRules" . }}
 - apiGroups: [""]
@@ -55,7 +57,8 @@ spec:
 {{- include "detcd.account" (dict "root" . "account" "hook" "rules" (include "detcd.hookRules" .) "hook" "pre-install,pre-upgrade,pre-rollback") }}
 
 {{- $args := list "members" (printf "--replicas=%d" (int .Values.replicas)) (printf "--tls=%s" $tls) (printf "--pod-template=%s" (include "detcd.memberHash" .)) (printf "--recovery=%s" (include "detcd.recovery" .)) }}
-{{- include "detcd.hook" (dict "root" . "suffix" "-members" "events" "pre-upgrade,pre-rollback" "weight" 0 "account" "hook" "args" $args "client" true) }}
+{{- include "detcd.hook" (dict "root" . "suffix" "-members" "events" "pre-install,pre-upgrade" "weight" 0 "account" "hook" "args" $args "client" true) }}
+{{- include "detcd.hook" (dict "root" . "suffix" "-rollback" "events" "pre-rollback" "weight" 0 "account" "hook" "args" (append $args "--rollback") "client" true) }}
 
 {{- /* It follows the hook that refuses a change of tls, or it would overwrite cert-manager's Secrets. */ -}}
 {{- if eq $tls "chart" }}

@@ -1,3 +1,6 @@
+{{- if and .Values.networkPolicy.clients (not .Values.networkPolicy.enabled) -}}
+{{- fail "networkPolicy.clients needs networkPolicy.enabled" -}}
+{{- end -}}
 {{- if .Values.networkPolicy.enabled -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -83,12 +84,13 @@ func (s *State) Find(c Caller, r *inspectpb.FindRequest,
 			continue
 		}
 		resp.Searched++
-		if pattern.MatchString(key) {
-			v := kept[key][0]
+		v := kept[key][0]
+		isLock := v.Lease != 0 && strings.HasSuffix(key, fmt.Sprintf("/%x", v.Lease))
+		if pattern.MatchString(key) && (isLock || !r.GetLocks()) {
 			resp.Keys = append(resp.Keys, &inspectpb.FoundKey{
 				Key: []byte(key), CreateRevision: v.Create, ModRevision: v.Mod,
-				Version: v.Count,
-				Bytes:   amountOf(kept[key], 0).LiveBytes, Deleted: v.Count == 0,
+				Version: v.Count, Lease: v.Lease,
+				Bytes: amountOf(kept[key], 0).LiveBytes, Deleted: v.Count == 0,
 			})
 		}
 	}

@@ -97,7 +97,8 @@ var composed = map[string]string{
 	"raftlogger.go: line": "raft's words: ids of members, terms and indexes",
 	"receiver.go: reason": "fixed texts",
 
-	"force.go: offline.HeldFormatWarning": "a fixed text",
+	"force.go: offline.HeldFormatWarning":   "a fixed text",
+	"founder.go: offline.HeldFormatWarning": "a fixed text",
 
 	"bootstrap.go: msg":          "fixed texts, and as quorumwarning.go",
 	"takeover.go: FrozenWarning": "a fixed text",

@@ -63,9 +63,13 @@ func (i *inspector) nextRequest() proto.Message {
 		return &inspectpb.UsageRequest{Prefix: i.drawPrefix(), Separator: []byte(separator),
 			Parts: limit(), Largest: limit()}
 	case 1:
-		return &inspectpb.FindRequest{Pattern: i.drawPattern(), Prefix: i.drawPrefix(), From: i.drawPrefix(),
-			Limit:   limit(),
-			Deleted: c.Permille(500), IgnoreCase: c.Permille(500)}
+		r := &inspectpb.FindRequest{Pattern: i.drawPattern(), Prefix: i.drawPrefix(),
+			From: i.drawPrefix(), Limit: limit(), Deleted: c.Permille(500),
+			IgnoreCase: c.Permille(500), Locks: i.Seen%4 == 0} // a draw would shift the later ones
+		if i.Seen%8 == 0 { // as the web UI searches
+			r.Pattern, r.Prefix, r.From = "*", nil, nil
+		}
+		return r
 	case 2:
 		before := oneOf(c, 0, 0, i.Run.Compacted+c.Between(-1, 2), c.Between(0, i.Seen+2))
 		return &inspectpb.HistoryRequest{Key: i.drawKey(), Before: before, Limit: limit(),

@@ -122,6 +122,7 @@ var fields = map[protoreflect.FullName]fieldSpec{
 	"detcd.v1.FindRequest.from":              {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.FindRequest.limit":             {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.FindRequest.deleted":           {drawnIn: "sim/actor/inspector.go"},
+	"detcd.v1.FindRequest.locks":             {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.FindRequest.ignore_case":       {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.HistoryRequest.key":            {drawnIn: "sim/actor/inspector.go"},
 	"detcd.v1.HistoryRequest.before":         {drawnIn: "sim/actor/inspector.go"},

@@ -130,6 +130,9 @@ func (s *Replica) ClientURLs(incarnation int) []string {
 	return []string{fmt.Sprintf("http://%s.%d:2379", s.Name, incarnation)}
 }
 
+// CacheCycle is the period within which a member's value cache is emptied once.
+const CacheCycle = 7 * time.Second
+
 func (p *Process) ports() node.Ports {
 	s, c := p.Replica, p.Replica.Cluster
 	minLatency, maxLatency := c.Setup.MinDiskLatency, c.Setup.MaxDiskLatency
@@ -149,8 +152,8 @@ func (p *Process) ports() node.Ports {
 		WallClock:     &s.wallClock,
 		// Other users of the memory make the cache yield, in part and then entirely.
 		CacheBudget: func() int64 {
-			second := s.Host.Clock().Now().Sub(0) / time.Second
-			return c.Setup.Node.Limits.CacheBytes * [...]int64{4, 4, 4, 4, 4, 1, 0}[second%7] / 4
+			second := s.Host.Clock().Now().Sub(0) % CacheCycle / time.Second
+			return c.Setup.Node.Limits.CacheBytes * [...]int64{4, 4, 4, 4, 4, 1, 0}[second] / 4
 		},
 	}
 	if s.Host.Lanes() != len(Lanes) {

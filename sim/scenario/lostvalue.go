@@ -35,6 +35,7 @@ func LosesValue(r *Run) {
 	}
 	s := r.Present()[0]
 	clearAlarms(r, s)
+	r.sleep(cluster.CacheCycle) // a copy in the value cache would still be served
 	lost := corruptValue(s, rng)
 	if r.skipIf(lost == nil, skips.NotReached) {
 		return

@@ -49,6 +49,7 @@ func LosesExtents(r *Run) {
 		return
 	}
 	defer liveness.Steady(r.Cluster)() // a reader gives up on a briefly silent peer
+	r.sleep(cluster.CacheCycle)        // a copy in the value cache would hide the damage
 	// A value that is being moved could be damaged at its new location, unknown to the run.
 	busy := func(s *cluster.Replica) bool { return s.Process == nil || s.Host.LanesBusy() }
 	if !r.await("idle disks",

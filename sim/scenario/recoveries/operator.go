@@ -142,7 +142,9 @@ func (d *drill) carryOut(s *recovery.Setting, listed []*machine) {
 		d.onFounding = func(founder *machine) {
 			rollback = true
 			for _, m := range listed {
-				if m != founder {
+				// An unlisted member that was silent at the commit must stay fenced.
+				if m != founder && (s.Members == nil || slices.Contains(s.Members, m.name) ||
+					m.hasPledged(s)) {
 					m.setting = nil
 					m.flags.JoinExisting = true
 					m.restart()

@@ -145,9 +145,7 @@ func (d *drill) judgeFounding(p *process) {
 		}
 		d.require(d.asked[m], invariantRefuses, "%s founds a cluster without %s", p.name, m.name)
 		old, hasData := d.oldLogs[m]
-		note, _ := m.host.Tree().Read(filepath.Join(m.flags.DataDir, datadir.MemberName,
-			datadir.RecoveriesName)) // it may be missing
-		d.require(!hasData || m == p.machine || strings.Contains(note, "pledged "+s.Name),
+		d.require(!hasData || m == p.machine || m.hasPledged(s),
 			invariantSingle, "%s founds a cluster, but %s can still start the old one", p.name, m.name)
 		if hasData && s.Source == recovery.Survivors {
 			survivors++
@@ -165,6 +163,12 @@ func (d *drill) judgeFounding(p *process) {
 	if d.onFounding != nil {
 		d.onFounding(p.machine)
 	}
+}
+
+func (m *machine) hasPledged(s *recovery.Setting) bool {
+	note, _ := m.host.Tree().Read(filepath.Join(m.flags.DataDir, datadir.MemberName,
+		datadir.RecoveriesName)) // it may be missing
+	return strings.Contains(note, "pledged "+s.Name)
 }
 
 func (d *drill) requireWrites(p *process, v *statemachine.View) {

@@ -159,7 +159,7 @@ func (r *recoverer) checkNotRecorded(resumed bool) (err error) {
 	if err == nil && recorded {
 		err = fmt.Errorf("the bucket records that the recovery %s has already run, though no "+
 			"member that responds remembers it. Start the members that have its data. To restore "+
-			"again, give the recovery a new name. To keep this member's data, remove the " +
+			"again, give the recovery a new name. To keep this member's data, remove the "+
 			"setting", r.plan.Name)
 	}
 	return err

@@ -205,6 +205,16 @@ func probeAll(t *testing.T, m *member, address string, timeout time.Duration) st
 	return strings.Join(got, " ") + last
 }
 
+// matchesStalledEtcd compares the probes that an etcd with a hung fsync responded to. If the fsync
+// is its backend's, all probes that take the backend's lock hang. /health does not take it.
+func matchesStalledEtcd(got, want string) bool {
+	columns := strings.Fields(got)
+	return columns[slices.Index(probePaths, "/health")] != "-" &&
+		slices.EqualFunc(columns, strings.Fields(want), func(got, want string) bool {
+			return got == want || got == "-"
+		})
+}
+
 func TestProbes_MatchEtcd(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
@@ -251,8 +261,7 @@ func probeStates(t *testing.T, stock bool) {
 			if !processtest.Poll(settle, 100*time.Millisecond, func() bool {
 				got = probeAll(t, members[role], address, timeout)
 				if stock && state == "follower's fsync hangs" && role == "follower" {
-					// etcd's /readyz sometimes gives no response here, instead of 503.
-					got = strings.Replace(got, "200 - 503", "200 503 503", 1)
+					return matchesStalledEtcd(got, want)
 				}
 				return got == want
 			}) {

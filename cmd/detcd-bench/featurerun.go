@@ -112,6 +112,11 @@ func (r *featureRun) startSessions(ctx context.Context, sc scenario) (all []*ses
 	sh := sc.draw(r.features.seed)
 	sh.n = max(r.scaled(sh.n), 2)
 	fmt.Fprintf(os.Stderr, "%s: %v\n", sc.name, sh)
+	if !r.short {
+		// Otherwise the first contender's clients build the values. Their calls then arrive more
+		// slowly, in smaller batches, which costs that server up to half as much again.
+		sh.values.prepare()
+	}
 	for range 2 {
 		for _, c := range r.contenders() {
 			s := &session{contender: c, shape: sh, opts: r.options, programs: r.programs[c.name]}

@@ -50,7 +50,9 @@ func (e *Environment) restoring(snapshot string, c *config.Member) *server.Recov
 		// From is empty, as the path may differ between members. They compare the content.
 		Setting: recovery.Setting{Name: "bitnami-restore", Source: recovery.File, Repeatable: true,
 			KeepRevisions: e.keepRevisions && snapshot == e.initSnapshot},
-		OpenBackup: func(context.Context) boot.Backup { return offlinedir.SnapshotFile(snapshot) },
+		OpenBackup: func(ctx context.Context) boot.Backup {
+			return offlinedir.SnapshotFile(ctx, snapshot)
+		},
 		Check: func(responses []*recovery.Response) error {
 			for _, m := range responses {
 				if m.Name == c.Name && m.HasData() { // as in a --wal-dir that was not wiped

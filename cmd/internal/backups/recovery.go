@@ -23,7 +23,7 @@ func ForRecovery(
 	ctx context.Context, s recovery.Setting, metadataCredentials bool, log io.Writer,
 ) boot.Backup {
 	if s.Source == recovery.File {
-		return offlinedir.SnapshotFile(s.From)
+		return offlinedir.SnapshotFile(ctx, s.From)
 	}
 	return &recoveryBucket{url: s.From, log: log,
 		target: offline.RecoveryTarget{Revision: s.Revision, Index: s.Index, Time: s.Time},

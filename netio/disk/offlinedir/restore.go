@@ -1,8 +1,6 @@
 package offlinedir
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -111,32 +109,6 @@ func InBulk(build offline.BuildState) offline.BuildState {
 		}
 		return build(hooks)
 	}
-}
-
-// SnapshotFile is the path of a snapshot file, as the source of a recovery.
-type SnapshotFile string
-
-// Identify implements boot.Backup. It verifies the file, so that of several copies a complete and
-// intact one is restored.
-func (f SnapshotFile) Identify() (id string, err error) {
-	err = readBackup(string(f), func(b *offline.Backup) error {
-		if err := verifyBackup(b); errors.Is(err, offline.ErrNoHash) {
-			return fmt.Errorf("%s is incomplete, or no saved snapshot (%w). For a copy of etcd's "+
-				"member/snap/db, see docs/offline.md", f, err)
-		} else if err != nil {
-			return fmt.Errorf("%s: %w", f, err)
-		}
-		hash := make([]byte, sha256.Size)
-		_, err := b.In.ReadAt(hash, b.Size-sha256.Size)
-		id = hex.EncodeToString(hash)
-		return err
-	})
-	return id, err
-}
-
-// Restore implements boot.Backup.
-func (f SnapshotFile) Restore(write func(offline.BuildState, int64) error, _ func(string)) error {
-	return write(InBulk((&RestoreOptions{Path: string(f)}).loadState), 0)
 }
 
 // cleanUp removes the files that a failed restore has created.

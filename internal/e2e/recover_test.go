@@ -46,7 +46,13 @@ func requireVoters(t *testing.T, c *cluster, acked map[string]string) {
 	t.Helper()
 	c.awaitServing()
 	for _, m := range c.members {
-		awaitLine(t, m, "ready to serve client requests")
+		// A pending voter reports its status too, and the log has the lines of earlier runs.
+		eventually(t, m.name+" is ready", func() error {
+			if text, err := fetch("http://" + m.client + "/readyz"); !strings.HasPrefix(text, "ok") {
+				return fmt.Errorf("/readyz has %q, error %v", text, err)
+			}
+			return nil
+		})
 	}
 	down := c.leader()
 	down.kill()
@@ -162,6 +168,7 @@ func TestRecover_FromABucketByAFile(t *testing.T) {
 		noError(t, os.WriteFile(file, fmt.Appendf(nil, format+"\r\n", args...), 0o600))
 	}
 	c := startCluster(t, 3, "--backup-to="+bucket, "--recover-file="+file)
+	awaitAllUploaded(t, c.leader()) // or the first full backup may be later than the target
 	acked := putSome(t, c, "before", 20)
 	revision := headRevision(t, c)
 	putSome(t, c, "mistake", 5)

@@ -11,6 +11,7 @@ import (
 	"github.com/detcd/detcd/internal/testutil/suite"
 	"github.com/detcd/detcd/netio/disk/offlinedir"
 	"github.com/detcd/detcd/node/offline"
+	"github.com/detcd/detcd/node/recovery"
 )
 
 // stop stops a server in good order.
@@ -75,6 +76,31 @@ func TestRecover_TakesTheLatestDirectoryOnly(t *testing.T) {
 	}
 	if got, err := dial(t, start(t, c)).Get(bounded(t), "last"); err != nil || len(got.Kvs) != 1 || got.Header.ClusterId != done.Before {
 		t.Errorf("the old data: %v, error %v", got, err)
+	}
+}
+
+func TestRecover_DoesNotCommitInACanceledRound(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	c := loopback(t)
+	stop(t, start(t, c))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := &Recovery{Setting: recovery.Setting{Name: "r1"},
+		Check: func(responses []*recovery.Response) error {
+			if responses[0].Claim == recovery.Built {
+				cancel()
+			}
+			return nil
+		}}
+	s, err := StartWithin(ctx, c, Options{Recovery: r})
+	if err == nil {
+		stop(t, s)
+	}
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("the start has the error %v", err)
+	}
+	if _, err := os.Stat(filepath.Join(c.DataDir, "before-r1")); err == nil {
+		t.Error("the data was exchanged")
 	}
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -128,7 +129,7 @@ func (s *recoveryStage) open(server *Server) (err error) {
 func (s *recoveryStage) run(r *Recovery) error {
 	s.prepareStart(s.ctx)
 	ports := boot.RecoveryPorts{FetchReport: s.fetchReport, Random: rand.Uint64, Date: time.Now,
-		Check: r.Check, ClusterImplied: r.ClusterImplied, Dialer: s.recentDialer,
+		Check: s.checkRound, ClusterImplied: r.ClusterImplied, Dialer: s.recentDialer,
 		Publish: func(report recovery.Report, reason string) {
 			s.published.Store(&publishedReport{&report, reason})
 		}}
@@ -152,6 +153,15 @@ func (s *recoveryStage) run(r *Recovery) error {
 		ports.Backup = r.OpenBackup(s.ctx)
 	}
 	return s.startup.Recover(r.Setting, ports)
+}
+
+// checkRound implements boot.RecoveryPorts.Check. A stop cancels the requests of a round. Its peers
+// then seem silent, and the founder would commit without the pledges of unlisted ones.
+func (s *recoveryStage) checkRound(responses []*recovery.Response) (err error) {
+	if check := s.options.Recovery.Check; check != nil {
+		err = check(responses)
+	}
+	return cmp.Or(err, s.ctx.Err())
 }
 
 // ServeHTTP serves the peer URLs.

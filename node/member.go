@@ -19,6 +19,7 @@ import (
 	"github.com/detcd/detcd/node/storage"
 	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/node/wire"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
 
@@ -261,6 +262,13 @@ func (m *Member) PeerConnected(from port.MemberID, f port.Formats) {
 		m.bootstrap.Handshake(from)
 	default:
 		m.census.Handshake(from)
+	}
+}
+
+// OtherClusterDialed handles a handshake that the network has rejected for its cluster id.
+func (m *Member) OtherClusterDialed(g links.Handshake) {
+	if m.env.Err() == nil && !m.log.Closing() && m.bootstrap != nil {
+		m.bootstrap.OtherClusterDialed(g)
 	}
 }
 

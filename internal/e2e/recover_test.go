@@ -158,6 +158,126 @@ func TestRecover_IsNotRepeatedByAWipedFirstMember(t *testing.T) {
 	refuses(t, first, "--recover needs --initial-cluster")
 }
 
+// Without the setting, only the dials of the recovered cluster show that a wiped member is not new.
+func TestRecover_AWipedFirstMemberDoesNotBootstrap(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	for _, source := range []string{"survivors", "file"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, 1)
+			first, from := c.members[0], source
+			acked := putSome(t, c, "before", 3)
+			if source == "file" {
+				from = filepath.Join(t.TempDir(), "backup.db")
+				first.saveTo(etcdctlBinary, from)
+			}
+			restartWith("r1 from="+from, first)
+			first.flags = first.flags[:len(first.flags)-1]
+			c.awaitServing()
+			for range 2 {
+				added, _ := c.addMember(first, false)
+				added.start()
+				awaitLine(t, added, "ready to serve client requests")
+			}
+			first.wipe()
+			refuses(t, first, "has already been bootstrapped")
+
+			first.flags = append(first.flags, "--repair-from-peers",
+				"--initial-cluster="+initialCluster(c.members))
+			first.start()
+			awaitLine(t, first, "this member is repaired")
+			equalMembers(t, c, acked)
+		})
+	}
+}
+
+// A new cluster with its own token may take over an address that another one still dials.
+func TestBootstrap_AtAnAddressOfAnotherCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := startCluster(t, 3)
+	moved := c.members[0]
+	moved.wipe()
+	moved.flags = append(moved.flags, "--initial-cluster-token=other",
+		"--initial-cluster="+initialCluster(c.members[:1]))
+	moved.start()
+	awaitLine(t, moved, "rejected a peer connection", "different clusters")
+	putSome(t, &cluster{t: t, members: c.members[:1]}, "new", 1)
+}
+
+// A member that still waits for a larger cluster has no data, and proves no earlier bootstrap.
+func TestBootstrap_AloneBesideAWaitingMember(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := newCluster(t, 3)
+	alone, waiting := c.members[0], c.members[1]
+	waiting.start()
+	awaitLine(t, waiting, "asking peers")
+	alone.flags = append(alone.flags, "--initial-cluster="+initialCluster(c.members[:1]))
+	alone.start()
+	awaitLine(t, alone, "rejected a peer connection", "different clusters")
+	putSome(t, &cluster{t: t, members: c.members[:1]}, "new", 1)
+}
+
+// A setting that was left in place must not bring its old data back after the loss of all disks.
+func TestRecover_IsRecordedInTheCurrentBucket(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	for _, source := range []string{"bucket", "file"} {
+		t.Run(source, func(t *testing.T) {
+			t.Parallel()
+			from, second, third := "file://"+t.TempDir(), t.TempDir(), t.TempDir()
+			c := startCluster(t, 1, "--backup-to="+from)
+			m := c.members[0]
+			acked := putSome(t, c, "before", 3)
+			awaitAllUploaded(t, m)
+			if source == "file" {
+				from = filepath.Join(t.TempDir(), "backup.db")
+				m.saveTo(etcdctlBinary, from)
+			}
+			m.flags = append(m.flags, "--backup-to=file://"+second)
+			restartWith("r1 from="+from, m)
+			c.awaitServing()
+
+			m.flags = append(m.flags, "--backup-to=file://"+third)
+			restartWith("r1 from="+from, m)
+			c.awaitServing()
+			maps.Copy(acked, putSome(t, c, "after", 3))
+			awaitAllUploaded(t, m)
+			eventually(t, "the bucket has the record", func() error {
+				found, _ := filepath.Glob(filepath.Join(third, "recoveries", "r1*"))
+				if found == nil {
+					return os.ErrNotExist
+				}
+				return nil
+			})
+			m.wipe()
+			m.start()
+			awaitLine(t, m, "the recovery r1 has already run")
+			restartWith("r2 from=file://"+third, m)
+			c.awaitServing()
+			equalMembers(t, c, acked)
+		})
+	}
+}
+
+// A file may be the only backup that is left.
+func TestRecover_FromAFileWithoutTheBucket(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	c := startCluster(t, 1)
+	m, file := c.members[0], filepath.Join(t.TempDir(), "backup.db")
+	acked := putSome(t, c, "before", 3)
+	m.saveTo(etcdctlBinary, file)
+	m.wipe()
+	m.flags = append(m.flags, "--backup-to=file://"+filepath.Join(file, "no-directory"))
+	restartWith("r1 from="+file, m)
+	awaitLine(t, m, "cannot check whether this recovery has already run")
+	c.awaitServing()
+	equalMembers(t, c, acked)
+}
+
 // Running members follow a file, as pods do. The bucket remembers what no disk does.
 func TestRecover_FromABucketByAFile(t *testing.T) {
 	suite.Long(t, suite.RealTime)

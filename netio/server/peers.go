@@ -12,6 +12,8 @@ import (
 	"github.com/detcd/detcd/netio/listen"
 	"github.com/detcd/detcd/netio/tls"
 	"github.com/detcd/detcd/netio/transport"
+	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/node/api/call"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/wire/links"
@@ -126,6 +128,11 @@ func (s *instance) openPeers(cluster uint64, log port.Logger) {
 		Listeners: listeners, TLS: sockets.tls, Deliver: d.Receive, PeerConnected: d.PeerConnected, Gone: d.Gone,
 		Logger: log, MaxPendingConns: s.descriptors.MaxPendingConns, LocalAddr: localAddr(c, log),
 		ObserveRoundTrip: s.metrics.ObserveRoundTrip, ElectionTimeout: c.ElectionTimeout,
+		Dialed: func(g links.Handshake) {
+			if g.Cluster != cluster && !s.isReady() {
+				d.Turn(func(m call.Replica) { m.(*node.Member).OtherClusterDialed(g) })
+			}
+		},
 		Refused: func(by port.MemberID, verdict links.Verdict) {
 			if verdict == links.RemovedMember {
 				d.ReportedRemoved(by)

@@ -24,6 +24,7 @@ import (
 	"github.com/detcd/detcd/netio/transport"
 	"github.com/detcd/detcd/node/boot"
 	"github.com/detcd/detcd/node/recovery"
+	"github.com/detcd/detcd/node/wire/links"
 )
 
 // A recovery precedes the member. It borrows the sockets, to exchange reports with its peers and to
@@ -61,6 +62,31 @@ func (s *Server) recoverIfDue(ctx context.Context) error {
 	err = errors.Join(err, stage.close())
 	debug.FreeOSMemory()
 	return err
+}
+
+// recordInterval is the time between two attempts of recordRecovery.
+const recordInterval = time.Minute
+
+// recordRecovery records a finished restore in the member's current bucket. After the loss of all
+// disks, a setting that is still in place would otherwise replace later backups with its old data.
+func (s *instance) recordRecovery() {
+	r := s.options.Recovery
+	if r == nil || r.Source == recovery.Survivors || r.Repeatable || s.bucket == nil {
+		return
+	}
+	select {
+	case <-s.ready: // backupDirPolicy needs the cluster's current state
+	case <-s.ctx.Done():
+		return
+	}
+	// checkBucket and the uploads report a failing bucket.
+	for boot.RecordRecovery(s.bucket, r.Name) != nil {
+		select {
+		case <-time.After(recordInterval):
+		case <-s.ctx.Done():
+			return
+		}
+	}
 }
 
 // recoveryStage uses the parts of an instance that need no member.
@@ -112,7 +138,7 @@ func (s *recoveryStage) open(server *Server) (err error) {
 	s.transport = transport.New(transport.Config{Self: 1, Cluster: rand.Uint64() | 1,
 		Listeners: s.sockets.listeners, TLS: s.sockets.tls, HTTPHandler: s,
 		Logger:    logging.NewPort(zap.NewNop()),
-		Dialed:    func(cluster uint64) { s.lastDial.Store(&peerDial{cluster, time.Now()}) },
+		Dialed:    func(g links.Handshake) { s.lastDial.Store(&peerDial{g.Cluster, time.Now()}) },
 		LocalAddr: localAddr(c, log), ElectionTimeout: c.ElectionTimeout,
 		MaxPendingConns: s.descriptors.MaxPendingConns})
 	s.sockets.listeners = nil
@@ -134,7 +160,7 @@ func (s *recoveryStage) run(r *Recovery) error {
 			s.published.Store(&publishedReport{&report, reason})
 		}}
 	var urls []string
-	if s.config.BackupTo != "" && r.Source != recovery.File {
+	if s.config.BackupTo != "" && !r.Repeatable {
 		urls = append(urls, s.config.BackupTo)
 	}
 	if r.Source == recovery.Bucket {

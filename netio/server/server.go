@@ -203,6 +203,7 @@ func startOnce(ctx context.Context, c config.Member, options Options, pool *list
 	}
 	s.background.Go(s.serveWhenJoined)
 	s.background.Go(s.checkPeerURLs)
+	s.background.Go(s.recordRecovery)
 	s.background.Go(s.warnIfBackupUnconfigured)
 	s.background.Go(s.closeSourceOnPromotion)
 	if len(identity.InitialMembers) > 1 {

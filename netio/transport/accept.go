@@ -139,7 +139,7 @@ func (t *Transport) acceptHandshake(conn net.Conn) (p *peer, g links.Handshake, 
 		return nil, g, err
 	}
 	if t.config.Dialed != nil && g.Cluster != 0 {
-		t.config.Dialed(g.Cluster)
+		t.config.Dialed(g)
 	}
 	verdict, p, shouldNotify := t.checkHandshake(g)
 	if shouldNotify {

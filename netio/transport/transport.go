@@ -51,8 +51,8 @@ type Config struct {
 	Logger port.Logger
 	// Refused, unless nil, is called each time that a peer rejects this member.
 	Refused func(by port.MemberID, cause links.Verdict)
-	// Dialed, unless nil, receives the cluster id of each member that dials, accepted or not.
-	Dialed func(cluster uint64)
+	// Dialed, unless nil, receives the handshake of each member that dials, accepted or not.
+	Dialed func(links.Handshake)
 	// ObserveRoundTrip, unless nil, receives each ping's round-trip time.
 	ObserveRoundTrip func(peer port.MemberID, rtt time.Duration)
 

@@ -70,7 +70,7 @@ func (r *recoverer) stage(resumed bool) error {
 	cluster := r.Random() | 1
 	founding := &offline.Founding{}
 	for _, p := range r.plan.Cluster {
-		p.ID = core.MemberIDFor(p.PeerURLs, fmt.Sprintf("%x", cluster))
+		p.ID = core.RecoveredIDFor(p.PeerURLs, cluster)
 		if p.Name == r.Name {
 			founding.Founder = p
 		} else {
@@ -142,19 +142,46 @@ func (r *recoverer) checkBucketNotAhead() error {
 	return nil
 }
 
-// The bucket remembers a recovery from it, even if all disks are lost.
-func (r *recoverer) recordName() string { return "recoveries/" + r.plan.Name }
+// A bucket remembers a restore, even if all disks are lost.
+func recordName(name string) string { return "recoveries/" + name }
+
+func hasRecord(b port.Bucket, name string) (found bool, err error) {
+	err = b.List(recordName(name), "", func(object string, _ int64) bool {
+		found = object == recordName(name)
+		return false
+	})
+	return found, err
+}
+
+func putRecord(b port.Bucket, name string) error {
+	_, err := b.Put(recordName(name), func(w io.Writer) error {
+		_, err := io.WriteString(w, "This recovery has run. detcd reads only the name.\n")
+		return err
+	})
+	return err
+}
+
+// RecordRecovery records a finished restore in a bucket, unless that has the record.
+func RecordRecovery(b port.Bucket, name string) error {
+	if found, err := hasRecord(b, name); found || err != nil {
+		return err
+	}
+	return putRecord(b, name)
+}
 
 func (r *recoverer) checkNotRecorded(resumed bool) (err error) {
-	if r.plan.Source != recovery.Bucket || resumed {
+	if resumed {
 		return nil
 	}
 	recorded := false
 	for _, b := range r.Buckets { // --backup-to may have changed since
-		err = cmp.Or(err, b.List(r.recordName(), "", func(name string, _ int64) bool {
-			recorded = recorded || name == r.recordName()
-			return false
-		}))
+		found, listErr := hasRecord(b, r.plan.Name)
+		recorded = recorded || found
+		err = cmp.Or(err, listErr)
+	}
+	if err != nil && r.plan.Source == recovery.File { // the bucket may be lost with the disks
+		r.Logger.Log(port.Warn, "cannot check whether this recovery has already run", "error", err)
+		return nil
 	}
 	if err == nil && recorded {
 		err = fmt.Errorf("the bucket records that the recovery %s has already run, though no "+
@@ -174,10 +201,7 @@ func (r *recoverer) recordInBucket() bool {
 	r.report.Recorded = true
 	err := r.writeRecoveryNote(r.note)
 	if err == nil {
-		_, err = r.Buckets[0].Put(r.recordName(), func(w io.Writer) error {
-			_, err := io.WriteString(w, "This recovery has run. detcd reads only the name.\n")
-			return err
-		})
+		err = putRecord(r.Buckets[0], r.plan.Name)
 	}
 	if err != nil {
 		r.fail(fmt.Errorf("record the recovery in the bucket: %w. If that bucket is read-only, "+

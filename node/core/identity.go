@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"encoding/binary"
 	"slices"
+	"strconv"
 
 	"github.com/detcd/detcd/node/port"
 )
@@ -18,6 +19,11 @@ func MemberIDFor(peerURLs []string, token string) port.MemberID {
 	}
 	h.Write([]byte(token))
 	return port.MemberID(binary.BigEndian.Uint64(h.Sum(nil)))
+}
+
+// RecoveredIDFor derives the id of a member of a recovered cluster, whose own id is random.
+func RecoveredIDFor(peerURLs []string, cluster uint64) port.MemberID {
+	return MemberIDFor(peerURLs, strconv.FormatUint(cluster, 16))
 }
 
 // ClusterIDFor derives the id of a static cluster as etcd does: the first eight bytes of the SHA-1

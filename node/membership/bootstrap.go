@@ -16,6 +16,7 @@ import (
 	"github.com/detcd/detcd/node/port"
 	"github.com/detcd/detcd/node/storage/raftlog"
 	"github.com/detcd/detcd/node/storage/wal"
+	"github.com/detcd/detcd/node/wire/links"
 	"github.com/detcd/detcd/statemachine/format"
 	"github.com/detcd/detcd/statemachine/logentry"
 )
@@ -433,6 +434,20 @@ func (b *Bootstrap) Handshake(from port.MemberID) {
 	}
 }
 
+// OtherClusterDialed halts the only initial member if a peer with data expects it in a cluster with
+// another id. A recovery draws that id, and either keeps this member's id or derives a new one from
+// it. Any other dialer only has an outdated address.
+func (b *Bootstrap) OtherClusterDialed(g links.Handshake) {
+	hasData := g.Formats.Needs >= format.Floor // an uninitialized member needs format.Oldest
+	if !b.isSoleInitialMember() || b.writing || !hasData {
+		return
+	}
+	self := b.env.Config().Bootstrap[0]
+	if g.To == self.ID || g.To == core.RecoveredIDFor(self.PeerURLs, g.Cluster) {
+		b.haltAs(g.To, g.Cluster, g.From)
+	}
+}
+
 // HeardFrom probes a peer that has just sent a message, as it is up.
 func (b *Bootstrap) HeardFrom(from port.MemberID) {
 	if _, ok := b.responses[from]; !ok && !b.writing && b.hasDiskID() {
@@ -496,7 +511,12 @@ func (b *Bootstrap) ReceiveProbeResp(from port.MemberID, payload []byte) error {
 
 // halt halts this member, whose data is lost. by is the peer that knows it.
 func (b *Bootstrap) halt(by port.MemberID) {
-	self := uint64(b.env.ID())
+	b.haltAs(b.env.ID(), b.env.Config().ClusterID, by)
+}
+
+// haltAs is halt with the ids by which that peer knows this member.
+func (b *Bootstrap) haltAs(id port.MemberID, cluster uint64, by port.MemberID) {
+	self := uint64(id)
 	b.env.Halt(fmt.Errorf("member %x %w: its data directory is empty, but member %x knows it as "+
 		"an existing member of cluster %x. Put its data directory back (check the mount, "+
 		"--data-dir and --wal-dir) and restart it. If the data is lost, start it with "+
@@ -504,7 +524,7 @@ func (b *Bootstrap) halt(by port.MemberID) {
 		"`detcdctl member add NAME --learner --peer-urls=URL`, start it with an empty data "+
 		"directory and --initial-cluster-state=existing, and `detcdctl member promote ID` "+
 		"(see docs/disaster-recovery.md#replace-a-member)",
-		self, ErrBootstrapped, uint64(by), b.env.Config().ClusterID, self))
+		self, ErrBootstrapped, uint64(by), cluster, self))
 }
 
 // initialEntries returns the changes that add the initial members, sorted by id so that all logs

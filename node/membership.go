@@ -21,6 +21,7 @@ const ClusterVersion = "3.7.0"
 // applyConfChange applies a membership change.
 func (m *Member) applyConfChange(index, term uint64, p core.DecodedEntry) {
 	before := slices.Clone(m.machine.Members())
+	was, _ := m.machine.Member(uint64(m.env.ID()))
 	m.applyChange(index, term, p.Proposal)
 	m.views.UpdateConfState()
 	m.configureRaft()
@@ -31,7 +32,11 @@ func (m *Member) applyConfChange(index, term uint64, p core.DecodedEntry) {
 		m.departures.Sync()
 		// If a crash lost the commit, this member might wait for a removed member's vote, with no
 		// leader to resend the commit index.
-		m.log.AfterCommitSync(index, func() {})
+		durable := func() {}
+		if self, _ := m.machine.Member(uint64(m.env.ID())); was.Pending && !self.Pending {
+			durable = m.startup.Activated()
+		}
+		m.log.AfterCommitSync(index, durable)
 	}
 }
 

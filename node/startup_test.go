@@ -84,3 +84,22 @@ func TestJoining_DoesNotWarnDuringASnapshotTransfer(t *testing.T) {
 	f.stall(0)
 	c.until("it has joined", func() bool { return *joined > 0 })
 }
+
+// Once a new voter is ready, the cluster must survive the loss of another member. A restart that
+// forgot the activation would leave the new voter a learner, and the other one without a quorum.
+func TestJoining_ANewVoterDoesNotForgetItsActivation(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	l, old := c.elect(1).raised(), c.testMember(2)
+	l.changed(logentry.AddVoter, 3)
+	added := c.addMember()
+	added.open()
+	old.slowWAL(30 * time.Millisecond) // so the commit follows the new voter's write of the entry
+	joined := added.join()
+	c.until("it has joined", func() bool { return *joined > 0 })
+	l.kill()
+	for _, s := range []*testMember{old, added} {
+		s.kill()
+		s.open()
+	}
+	c.leader().apply(put("k", 0))
+}

@@ -30,7 +30,8 @@ type Startup struct {
 	installing    func() bool // a snapshot is being received
 	upgrading     func() bool // this leader is about to raise the format version
 
-	inflight bool // a request is in flight
+	inflight   bool // a request is in flight
+	activating bool // the member's activation is applied, and its commit is not durable yet
 
 	// The completed steps.
 	published bool
@@ -61,6 +62,14 @@ func (s *Startup) Published() bool { return s.published }
 // Pending reports whether the member has yet to join. Until then its state may be far behind.
 func (s *Startup) Pending() bool { return s.ports.Joined != nil && !s.joined }
 
+// Activated records that the member has applied its own activation. It is not ready until durable
+// is called: a restart that lost the commit would make it a learner again, and only a member that
+// may be gone by then could tell it otherwise.
+func (s *Startup) Activated() (durable func()) {
+	s.activating = true
+	return func() { s.activating = false }
+}
+
 // BeginTerm publishes the member without waiting for the first tick.
 func (s *Startup) BeginTerm(uint64) { s.maybePublish() }
 
@@ -78,7 +87,8 @@ func (s *Startup) AfterApply(uint64) {
 	v := s.env.Machine().Published()
 	self, _ := v.Member(uint64(s.env.ID()))
 	switch {
-	case self.Pending, v.ClusterVersion() == "", s.signingKey.Due(), s.env.ShadowPending():
+	case self.Pending, s.activating:
+	case v.ClusterVersion() == "", s.signingKey.Due(), s.env.ShadowPending():
 	case v.HasRestoredTokenKey():
 		if !s.reportedKey {
 			s.reportedKey = true

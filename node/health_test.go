@@ -128,6 +128,33 @@ func TestHealth_TellsASlowLinkFromADeadOne(t *testing.T) {
 	}
 }
 
+// A member runs ahead of each WAL write for an election timeout, and catches up meanwhile. A call
+// that it accepts at the end of that time waits for the rest of the write.
+func TestHealth_AWALThatKeepsStallingAcceptsNoDoomedWrite(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l, f := c.elect(1).raised(), c.testMember(3)
+	c.delay(f.id, 200*time.Millisecond)
+	f.slowWAL(9 * time.Second)
+	l.apply(put("k", 0))
+	c.run(3 * time.Second)
+	var accepted []*outcome[core.Applied]
+	for range 600 {
+		l.propose(put("k", 0))
+		if !f.health().Redirects(0) {
+			accepted = append(accepted, f.propose(put("k", 0)))
+		}
+		c.run(tick / 2)
+	}
+	f.slowWAL(work)
+	c.until("it is healthy", func() bool { return f.health().Cause == Healthy })
+	c.run(time.Second)
+	for i, o := range accepted {
+		if !o.come() || o.err != nil {
+			t.Fatalf("write %d of %d accepted ones has %v", i, len(accepted), o.err)
+		}
+	}
+}
+
 func TestReads_OnlyThoseThatAreRetriedFailAtAStalledMember(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l, f := c.elect(1).raised(), c.testMember(2)

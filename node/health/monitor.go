@@ -273,6 +273,7 @@ func (m *Monitor) updateVerdict(ticked bool) {
 		timing: m.timing(), now: now, ticked: ticked,
 		silence: now.Sub(m.contactAt), lag: now.Sub(m.currentAt), behind: len(m.targets) > 0,
 		walWait: m.hooks.WALWait(), readWait: m.readWait, diskLatency: m.diskLatency.value,
+		walLatency:     m.walLatency.value,
 		catchUpStalled: m.catchUp.stalled, full: m.fullAt != 0, busy: now < m.busyUntil,
 		slowLink: now < m.slowUntil, renewalWait: m.hooks.RenewalWait(),
 		hasLeader: m.env.Leader() != 0, termAge: now.Sub(m.termAt),

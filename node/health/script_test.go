@@ -112,7 +112,8 @@ func (s *script) member() string {
 		termAge: s.duration("since-election", time.Hour), summaryAge: s.duration("leader-silent", 0),
 		quorumDelay: s.duration("others", 0), leaderSilence: s.duration("distant-leader", 0),
 	}
-	v.diskLatency = max(v.walWait, v.readWait)
+	v.walLatency = max(v.walWait, s.duration("recent-wal", 0))
+	v.diskLatency = max(v.walLatency, v.readWait)
 	s.verdictState = s.verdictState.next(&v)
 	result := s.verdictState.Cause.String()
 	if s.verdictState.Secondary != Healthy {

@@ -15,7 +15,8 @@ const (
 	Healthy Cause = iota
 	// NoQuorum means that the member has lost contact with the leader, or as leader with a quorum.
 	NoQuorum
-	// WALStalled means that a WAL write has been in flight for an election timeout.
+	// WALStalled means that a WAL write has been in flight for an election timeout, or is slow
+	// just after a long stall.
 	WALStalled
 	// DiskFull means that the member takes no entries until it has disk space again, or, if it is
 	// still joining, memory.

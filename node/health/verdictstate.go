@@ -39,6 +39,8 @@ type measurements struct {
 	// walWait and readWait are the durations so far of a WAL write and a read of a value file.
 	// diskLatency is the recent peak of both.
 	walWait, readWait, diskLatency time.Duration
+	// walLatency is the recent peak of walWait.
+	walLatency time.Duration
 	// catchUpStalled is catchUpReads.stalled. It delays no client of this member.
 	catchUpStalled bool
 	// full is set if the member takes no entries for lack of space.
@@ -62,12 +64,20 @@ func (v *measurements) delay() time.Duration { return max(v.lag, v.diskLatency) 
 
 func (v *measurements) hearsLeader() bool { return v.hasLeader && v.summaryAge <= v.maxLag() }
 
+// quorumIsBetter reports whether a quorum has under half of this member's delay.
+func (v *measurements) quorumIsBetter() bool {
+	reportAge := 2 * v.tick
+	return (v.delay()-reportAge)/2 > v.quorumDelay
+}
+
 // verdictState is a verdict, and what the next one needs of the past.
 type verdictState struct {
 	Verdict
 	// expectedTimeoutFor is for how long calls were expected to time out beside a better quorum. It
 	// counts ticks, so that a member that resumes after a pause gets time to catch up.
 	expectedTimeoutFor time.Duration
+	// walWait is that of the last tick.
+	walWait time.Duration
 	// samples are earlier lags, at least an election timeout apart, the older one first.
 	samples [2]sample
 }
@@ -79,7 +89,7 @@ type sample struct {
 
 // next returns the judgment that follows j.
 func (j verdictState) next(v *measurements) verdictState {
-	j.Cause, j.Secondary = v.cause(j.Cause), Healthy
+	j.Cause, j.Secondary = j.cause(v), Healthy
 	// A full member's state is frozen while the cluster goes on, so it must end its clients' waits.
 	// If no leader is heard, it may be the last survivor, and must let its data be read.
 	if v.full && (j.Cause != NoQuorum || v.hearsLeader()) {
@@ -93,6 +103,7 @@ func (j verdictState) next(v *measurements) verdictState {
 	patience := v.request / 2
 	if v.ticked {
 		j.expectedTimeoutFor += v.tick
+		j.walWait = v.walWait
 	}
 	if j.Wait != Forever || v.summaryAge > patience {
 		j.expectedTimeoutFor = 0
@@ -106,12 +117,12 @@ func (j verdictState) next(v *measurements) verdictState {
 }
 
 // cause returns the first cause that applies, other than DiskFull.
-func (v *measurements) cause(was Cause) Cause {
+func (j *verdictState) cause(v *measurements) Cause {
 	switch {
-	case v.busy && was == Healthy && !v.full:
+	case v.busy && j.Cause == Healthy && !v.full:
 	case v.silence > v.maxLag():
 		return NoQuorum
-	case v.walWait >= v.election:
+	case v.walWait >= v.election || j.stallsAgain(v):
 		return WALStalled
 	case v.lag > v.maxLag() && v.behind:
 		return Lagging
@@ -121,11 +132,21 @@ func (v *measurements) cause(was Cause) Cause {
 	return Healthy
 }
 
+// stallsAgain reports whether the WAL write in flight is likely to repeat a long stall. The member
+// runs ahead of each write for an election timeout, and so seems healthy. But a call that it
+// accepts at the end of that time would wait for the rest of the write.
+//
+// The first tick of a write measures no wait, so the tick before it counts too. If no quorum is
+// better, the verdict must clear between writes: a readiness probe waits for that.
+func (j *verdictState) stallsAgain(v *measurements) bool {
+	long := v.walLatency >= max(v.election, v.request/2)
+	return long && max(v.walWait, j.walWait) > 0 && v.quorumIsBetter()
+}
+
 var markAllSick = mark.New("an unhealthy member keeps its clients, as no quorum is better")
 
-// expectedWait returns Verdict.Wait. A quorum is better if it has under half of this member's
-// delay. A member with a steady lag still serves calls, only late. If the lag grows by a quarter of
-// the time that passes, they will soon time out.
+// expectedWait returns Verdict.Wait. A member with a steady lag still serves calls, only late. If
+// the lag grows by a quarter of the time that passes, they will soon time out.
 func (j *verdictState) expectedWait(v *measurements) time.Duration {
 	onlyCatchUp := j.Cause == ReadStalled && v.readWait < v.election
 	if j.Cause == Healthy || onlyCatchUp {
@@ -133,8 +154,7 @@ func (j *verdictState) expectedWait(v *measurements) time.Duration {
 	}
 	// After an election, the reports still show the lag that it has caused at every member.
 	informed := (j.Cause != NoQuorum || v.hearsLeader()) && v.termAge > v.maxLag()
-	reportAge := 2 * v.tick
-	if informed && j.Cause != DiskFull && (v.delay()-reportAge)/2 <= v.quorumDelay {
+	if informed && j.Cause != DiskFull && !v.quorumIsBetter() {
 		markAllSick.Hit()
 		return 0
 	}

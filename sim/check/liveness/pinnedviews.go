@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -56,6 +57,7 @@ func checkPins(c *client.Clients, rng *prng.Source) {
 		c.Failf(invariantPins, "%s keeps it with %d of %d bytes in use", s.Name, used, *limit)
 		return
 	}
+	skips.PinnedVersions.Pass(&c.Counts)
 	if rng.Permille(300) {
 		c.Story.Highlight("the reader hangs")
 		if !within(alarmWithin, alarmed) {

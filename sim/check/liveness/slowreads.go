@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/detcd/detcd/node"
+	"github.com/detcd/detcd/sim/check/skips"
 	"github.com/detcd/detcd/sim/client"
 	"github.com/detcd/detcd/sim/cluster"
 	"github.com/detcd/detcd/sim/world/prng"
@@ -80,4 +81,5 @@ func (c *healthyQuorum) checkEachLeadsOnce(d time.Duration) {
 		}
 		return c.Failure != nil
 	})
+	skips.EqualReads.Pass(&c.Counts)
 }

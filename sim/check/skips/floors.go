@@ -17,6 +17,8 @@ const (
 	AllEndpoints   Check = "all endpoints"
 	ShortLease     Check = "short leases"
 	EqualMembers   Check = "equal members"
+	EqualReads     Check = "equally slow reads"
+	PinnedVersions Check = "pinned versions"
 	Recovery       Check = "recovery"
 	Acknowledged   Check = "acknowledged writes"
 	Replay         Check = "log replay"
@@ -131,8 +133,9 @@ var restFloors = []Floor{
 
 // focusFloors has the further floors of each kind of focused run.
 var focusFloors = map[string][]Floor{
-	setup.KindLiveness: {{CoreLiveness, 850, 100}, {AllEndpoints, 20000, 95},
-		{ShortLease, 900, 100}, {EqualMembers, 200, 100}},
+	// Up to a tenth of these runs check EqualReads or PinnedVersions instead of CoreLiveness.
+	setup.KindLiveness: {{CoreLiveness, 790, 100}, {EqualReads, 6, 100}, {PinnedVersions, 20, 100},
+		{AllEndpoints, 20000, 95}, {ShortLease, 900, 100}, {EqualMembers, 200, 100}},
 	setup.KindCatchUp:    {{"damaged stream", 800, 100}, {"queued renewals", 200, 90}},
 	setup.KindDisk:       {{SnapshotClaim, 20000, 100}, {Rehearsal, 5000, 100}},
 	setup.KindMembership: {{Rehearsal, 5000, 100}, {RecoveryDrill, 900, 100}},

@@ -24,18 +24,9 @@ func ReadIdentity(d port.Disk) (id Identity, incarnation, term uint64, err error
 	if len(segments) == 0 {
 		return id, 0, 0, fmt.Errorf("wal: %w", port.ErrNotExist)
 	}
-	newest := &segments[len(segments)-1]
-	r, err := openSegment(d, newest.seq)
-	if err != nil && !errors.Is(err, port.ErrNotExist) {
-		return id, 0, 0, err // such as a missing permission, which is no damage
-	}
-	var h header
-	ok := err == nil
-	if ok {
-		h, _, ok = r.peekAndClose(nil)
-	}
-	if !ok {
-		return id, 0, 0, &CorruptError{File: newest.name(), Reason: "no intact segment header"}
+	h, _, err := peekHeader(d, nil, segments[len(segments)-1])
+	if err != nil {
+		return id, 0, 0, err
 	}
 	return h.id, h.incarnation, h.state.term, nil
 }
@@ -66,9 +57,9 @@ func replayAfter(
 	}
 	first := -1
 	for i := len(segments) - 1; i >= 0 && first < 0; i-- {
-		h, _, ok := peekHeader(d, nil, segments[i].seq)
-		if !ok {
-			return &CorruptError{File: segments[i].name(), Reason: "no intact segment header"}
+		h, _, err := peekHeader(d, nil, segments[i])
+		if err != nil {
+			return err
 		}
 		if h.state.last <= after {
 			first = i

@@ -72,3 +72,50 @@ func TestReplay(t *testing.T) {
 		t.Errorf("without a log: error %v", err)
 	}
 }
+
+// unopenable is a disk on which one file can't be opened.
+type unopenable struct {
+	port.Disk
+	name string
+}
+
+var errDenied = errors.New("permission denied")
+
+func (d unopenable) Open(name string) (port.File, error) {
+	if name == d.name {
+		return nil, errDenied
+	}
+	return d.Disk.Open(name)
+}
+
+// Only a header that was read can be called corrupt: the advice for corruption replaces the data.
+func TestHeader_AnErrorKeepsItsCause(t *testing.T) {
+	d, records := written(t)
+	newest := records[len(records)-1].File
+	seq, _, _ := parseName(newest)
+	damaged, newer := d.Clone(), d.Clone()
+	damaged.Content(newest)[frameBytes] ^= 1
+	var e encoder
+	e.reset(seq, 0, 0, 0)
+	e.begin(kindHeader, 0)
+	e.buf = (&header{id: testID, seq: seq}).append(e.buf)
+	e.buf[frameBytes+len(magic)]++
+	data, _ := e.finish()
+	copy(newer.Content(newest), data)
+
+	ignore := func(*raftpb.Entry) error { return nil }
+	for want, disk := range map[error]port.Disk{
+		errDenied: unopenable{d, newest}, errSector: badSector{d, newest, 0},
+		ErrFormat: newer, ErrCorrupt: damaged,
+	} {
+		_, _, _, identityErr := ReadIdentity(disk)
+		salvaged, err := Salvage(disk, 0, ignore)
+		must(t, err)
+		for name, got := range map[string]error{"ReadIdentity": identityErr,
+			"Replay": Replay(disk, 0, ignore), "Salvage": salvaged.Damage} {
+			if !errors.Is(got, want) || errors.Is(got, ErrCorrupt) != (want == ErrCorrupt) {
+				t.Errorf("%s returns %q, want %q", name, got, want)
+			}
+		}
+	}
+}

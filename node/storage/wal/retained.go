@@ -52,8 +52,8 @@ func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []
 	if n < 2 {
 		return nil, segments
 	}
-	newest, _, ok := peekHeader(d, id, segments[n-1].seq)
-	if !ok || !newest.state.hasSnapshot {
+	newest, _, err := peekHeader(d, id, segments[n-1])
+	if err != nil || !newest.state.hasSnapshot {
 		return nil, segments
 	}
 	first := n - 1
@@ -62,15 +62,16 @@ func splitHistory(d port.Disk, id *Identity, segments []segment) (old, needed []
 		if first < 0 {
 			return nil, segments
 		}
-		if h, _, ok = peekHeader(d, id, segments[first].seq); !ok {
+		h, _, err = peekHeader(d, id, segments[first])
+		if err != nil {
 			return nil, segments
 		}
 	}
 	old = make([]segment, first)
 	for i := range old {
-		h, size, ok := peekHeader(d, id, segments[i].seq)
+		h, size, err := peekHeader(d, id, segments[i])
 		old[i] = segment{seq: segments[i].seq, size: size, newName: segments[i].newName}
-		if ok {
+		if err == nil {
 			old[i].prevIndex = h.state.last
 			old[i].prevTerm = h.state.lastTerm
 		}
@@ -96,25 +97,36 @@ func historyStart(segments []segment, mark *SnapshotMark) uint64 {
 // peekBytes is the read size for a header, which is rarely longer.
 const peekBytes = 512
 
-// peekHeader reads a segment's header. ok is false if it is invalid, or belongs to another WAL.
-func peekHeader(d port.Disk, id *Identity, seq uint64) (h header, size int64, ok bool) {
-	r, err := openSegment(d, seq)
-	if err != nil {
-		return h, 0, false
+// peekHeader reads a segment's header. It returns a CorruptError if the segment is gone, or its
+// header is invalid or belongs to another WAL. Other errors, such as a missing permission or
+// ErrFormat, are no proof of corruption.
+func peekHeader(d port.Disk, id *Identity, s segment) (h header, size int64, err error) {
+	corrupt := &CorruptError{File: s.name(), Reason: "no intact segment header"}
+	r, err := openSegment(d, s.seq)
+	if errors.Is(err, port.ErrNotExist) {
+		return h, 0, corrupt
 	}
-	return r.peekAndClose(id)
-}
-
-// peekAndClose is peekHeader for a segment that is open.
-func (r *reader) peekAndClose(id *Identity) (h header, size int64, ok bool) {
-	defer r.file.Close()                     // read-only, so a Close error is harmless
-	r.readBytes, r.salvage = peekBytes, true // the sector after the header may be unreadable
+	if err != nil {
+		return h, 0, err
+	}
+	defer r.file.Close() // read-only, so a Close error is harmless
+	r.readBytes = peekBytes
+	r.salvage = true // the sector after the header may be unreadable
 	rec, ok, err := r.record(0)
-	if err != nil || !ok || rec.kind != kindHeader {
-		return h, r.size, false
+	if err != nil {
+		return h, r.size, err
+	}
+	if !ok || rec.kind != kindHeader {
+		return h, r.size, corrupt
 	}
 	h, reason, err := parseHeader(rec.payload)
-	return h, r.size, err == nil && reason == "" && h.seq == r.seq && (id == nil || h.id == *id)
+	if err != nil {
+		return h, r.size, fmt.Errorf("%s: %w", r.name, err)
+	}
+	if reason != "" || h.seq != r.seq || id != nil && h.id != *id {
+		return h, r.size, corrupt
+	}
+	return h, r.size, nil
 }
 
 // openSegment tries the old name first, so that a concurrent Rename can't hide the file.

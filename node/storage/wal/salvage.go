@@ -39,9 +39,9 @@ func SalvageAfter(
 	s.Damage = err // a segment after these is missing
 	first := -1
 	for i := len(segments) - 1; i >= 0 && first < 0; i-- {
-		h, _, ok := peekHeader(d, nil, segments[i].seq)
-		if !ok {
-			s.Damage = &CorruptError{File: segments[i].name(), Reason: "no intact segment header"}
+		h, _, err := peekHeader(d, nil, segments[i])
+		if err != nil {
+			s.Damage = err
 			segments = segments[:i]
 		} else if h.state.last <= after {
 			first = i

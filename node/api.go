@@ -1,6 +1,8 @@
 package node
 
 import (
+	"errors"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/internal/mark"
@@ -93,10 +95,10 @@ func (m *Member) AwaitLeader(done func(error)) { m.leaderWait.Await(done) }
 // for all other known damage, so a reader that has collected many damaged values retries only once.
 func (m *Member) AwaitValue(v *store.ValueError, done func()) { m.valueRepair.Await(v, done) }
 
-// CloseFiles closes the value files, and discards an unfinished snapshot. Call it after all lanes
-// have stopped. Later reads of a value fail.
+// CloseFiles closes all files, and discards an unfinished snapshot. That includes the WAL, unless
+// Stop has closed it. Call it after all lanes have stopped. Later reads of a value fail.
 func (m *Member) CloseFiles() error {
-	return m.storage.Close()
+	return errors.Join(m.storage.Close(), m.log.Abort())
 }
 
 var markDefragmented = mark.New("a member frees space for a defragmentation request")

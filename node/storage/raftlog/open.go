@@ -86,8 +86,17 @@ func (l *Log) Open(found *wal.Opened) error {
 	return nil
 }
 
-// Abort closes the files after a start has failed. It blocks.
-func (l *Log) Abort() error { return errors.Join(l.watermark.file.Close(), l.wal.Close()) }
+// Abort closes the files that Close has left open, as the member has failed or was not stopped
+// gracefully. It writes nothing. All lanes must have ended. It blocks.
+func (l *Log) Abort() (err error) {
+	if l.watermark.file != nil {
+		err = l.watermark.file.Close()
+	}
+	if l.wal != nil {
+		err = errors.Join(err, l.wal.Abort())
+	}
+	return err
+}
 
 // Bootstrap queues the first entries and hard state of an empty log, and calls done when they are
 // durable. A nonzero incarnation replaces the WAL's.

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -355,12 +356,21 @@ func (l *Log) Close() error {
 		return ErrClosed
 	}
 	err := l.Settle()
-	if e := l.file.Close(); e != nil && err == nil {
-		err = fmt.Errorf("wal: close: %w", e)
+	return cmp.Or(err, l.Abort())
+}
+
+// Abort closes the log without a write. It does nothing if the log is closed.
+func (l *Log) Abort() error {
+	if l.file == nil {
+		return nil
 	}
+	err := l.file.Close()
 	l.file = nil
 	l.err = ErrClosed
-	return err
+	if err != nil {
+		return fmt.Errorf("wal: close: %w", err)
+	}
+	return nil
 }
 
 // Watermark returns the durable watermark: the end of the last Write, or of Open.

@@ -56,6 +56,7 @@ const watermarkAdvice = "This file records the WAL's durable watermark. Remove i
 // concurrently.
 type WatermarkFile struct {
 	writeFile, syncFile port.File
+	closed              bool
 	count               uint64
 	buf                 [watermarkSlotBytes]byte
 }
@@ -219,8 +220,12 @@ func (f *WatermarkFile) Sync() error {
 	return nil
 }
 
-// Close closes the file. It does not sync.
+// Close closes the file, unless it is closed. It does not sync.
 func (f *WatermarkFile) Close() error {
+	if f.closed {
+		return nil
+	}
+	f.closed = true
 	var errs []error
 	for _, file := range []port.File{f.writeFile, f.syncFile} {
 		if file == nil {

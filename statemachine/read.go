@@ -80,8 +80,8 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRevision int64, err error)
 	return v.HashKVBumped(rev, 0)
 }
 
-// HashKVBumped returns the HashKV of an etcd cluster whose restore bumped the revision to bumped,
-// which is compacted here. 0 means no bump.
+// HashKVBumped returns the HashKV of an etcd cluster whose restore bumped the revision to bumped.
+// 0 means no bump. See mvcc.View.HashKV.
 func (v *View) HashKVBumped(rev, bumped int64) (hash uint32, compactRevision int64, err error) {
 	return v.keys.HashKV(rev, bumped)
 }

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -168,5 +169,32 @@ func TestFollow_ACopyingShadowServesOnlyStatusCalls(t *testing.T) {
 	report, err := inspectpb.NewInspectClient(conn).Report(t.Context(), &inspectpb.ReportRequest{})
 	if !strings.Contains(report.String(), "etcd_server_has_leader") {
 		t.Errorf("report: %v, error %v", report, err)
+	}
+}
+
+// The snapshot of a restored detcd without later writes ends with a row that etcd's HashKV counts.
+func TestFollow_AnEtcdThatWasRestoredAtTheEndOfAGap(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	restore := func(utl string, from, to *cluster) *cluster {
+		m := to.members[0]
+		runs(t, utl, "snapshot", "restore", savedAt(t, from.members[0]), "--data-dir", m.dir,
+			"--name", m.name, "--initial-cluster", m.name+"="+m.peerURL(),
+			"--initial-advertise-peer-urls", m.peerURL())
+		return to.startAll()
+	}
+	old := newSource(t, 1).startAll()
+	putSome(t, old, "early", 5)
+	source := restore(stockUtl(t), restore(ownUtl(t), old, newCluster(t, 1)), newSource(t, 1))
+	gapEnd := headRevision(t, source)
+	if gapEnd <= headRevision(t, old) {
+		t.Fatal("the restore has skipped no revisions")
+	}
+	startShadow(t, source, 1).awaitEqual("at the end of the gap")
+	putSome(t, source, "late", 5)
+	for _, revision := range []int64{3, gapEnd, gapEnd + 1} {
+		must[*clientv3.CompactResponse](t)(newClient(t, source.members...).Compact(t.Context(),
+			revision, clientv3.WithCompactPhysical()))
+		startShadow(t, source, 1).awaitEqual(fmt.Sprint("after a compaction to ", revision))
 	}
 }

@@ -92,7 +92,7 @@ func (l *Leader) compare(step uint64, finish func(error)) {
 		voting.poll(0, func(endpoint string, vote func(error)) { l.checkEmpty(endpoint, revision, vote) })
 		return
 	}
-	var shadowHash uint32
+	var shadowHash, markedHash uint32
 	var compacted int64
 	var err error
 	bumped := l.bumpRevision
@@ -100,7 +100,7 @@ func (l *Leader) compare(step uint64, finish func(error)) {
 	check := func(endpoint string, vote func(error)) {
 		l.fetchHash(endpoint, revision, compacted, vote, func(sourceHash uint32) {
 			switch {
-			case sourceHash == shadowHash:
+			case sourceHash == shadowHash, sourceHash == markedHash:
 				vote(nil)
 			case bumpKnown:
 				vote(errHashMismatch(fmt.Sprintf("at revision %d, %s has the hash %d, and the shadow has %d",
@@ -110,7 +110,16 @@ func (l *Leader) compare(step uint64, finish func(error)) {
 			}
 		})
 	}
-	l.Lane.Run(func() { shadowHash, compacted, err = v.HashKVBumped(revision, bumped) }, func() {
+	hash := func() {
+		shadowHash, compacted, err = v.HashKVBumped(revision, bumped)
+		markedHash = shadowHash
+		// An etcd that was restored from a detcd at the end of a gap also hashes the row that marks
+		// that revision. A snapshot does not tell, as that of a detcd source has the same row.
+		if end := v.Gaps().End(); err == nil && end > max(0, compacted) {
+			markedHash, _, err = v.HashKVBumped(revision, end)
+		}
+	}
+	l.Lane.Run(hash, func() {
 		v.Release()
 		if !l.closed {
 			then(voting.done, func() { voting.poll(0, check) })(err)

@@ -18,8 +18,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // revision in etcd's encoding, and the stored key-value. The rows are the versions up to the
 // compact revision that a read at rev sees, and all later changes up to rev.
 //
-// bumped, if not 0, is a revision to which a restore has bumped an etcd cluster, and which is
-// compacted here. etcdutl writes an empty row at that revision, and no compaction removes it.
+// bumped, if not 0, is a revision to which a restore has bumped an etcd cluster, and at which etcd
+// has an empty row. If it is compacted here, etcdutl has written that row, and no compaction
+// removes it. Otherwise it is the tombstone with which a saved snapshot ends after a gap.
 //
 // HashKV visits all keys and changes, and allocates 16 bytes per key. Do not call it in the event
 // loop.
@@ -40,16 +41,24 @@ func (v *View) HashKV(rev, bumped int64) (hash uint32, compactRevision int64, er
 	for ; len(kept) > 0 && kept[0].main < bumped; kept = kept[1:] {
 		h.add(v.store.At(kept[0].chain, keptAt))
 	}
-	if bumped > 0 {
+	if bumped > 0 && bumped <= v.compacted {
 		h.addRowKey(store.Revision{Main: bumped})
 	}
 	for ; len(kept) > 0 && v.Err() == nil; kept = kept[1:] {
 		h.add(v.store.At(kept[0].chain, keptAt))
 	}
-	end := v.log.Find(rev + 1)
-	for pos := v.log.Find(v.compacted + 1); pos < end && v.Err() == nil; pos++ {
-		h.add(v.log.At(pos))
+	pos := v.log.Find(v.compacted + 1)
+	addChangesUpTo := func(last int64) {
+		for end := v.log.Find(last + 1); pos < end && v.Err() == nil; pos++ {
+			h.add(v.log.At(pos))
+		}
 	}
+	if bumped > max(0, v.compacted) && bumped <= rev {
+		addChangesUpTo(bumped)
+		h.addRowKey(store.Revision{Main: bumped})
+		h.pending = append(h.pending, 't')
+	}
+	addChangesUpTo(rev)
 	h.flush()
 	return h.crc, v.compacted, v.Err()
 }

@@ -150,6 +150,7 @@ func (l Limits) validateTxn(r *pb.TxnRequest, maxOps int) (all []error) {
 }
 
 // ignoresOperand reports whether a compare has a non-zero operand that its target does not read.
+// The value "0" counts as zero.
 func ignoresOperand(c *pb.Compare) bool {
 	operands := []int64{
 		pb.Compare_VERSION: c.GetVersion(), pb.Compare_CREATE: c.GetCreateRevision(),
@@ -157,7 +158,7 @@ func ignoresOperand(c *pb.Compare) bool {
 		pb.Compare_LEASE: c.GetLease(),
 	}
 	given := slices.IndexFunc(operands, func(n int64) bool { return n != 0 })
-	return given >= 0 && given != int(c.GetTarget())
+	return given >= 0 && given != int(c.GetTarget()) && string(c.GetValue()) != "0"
 }
 
 // A change is a key that a list of operations may put, or a range that it may delete.

@@ -99,7 +99,8 @@ var (
 )
 
 // checkCompare refuses a compare that would ignore a part of its input, and so could let a write
-// through. A zero operand of any kind is accepted, as it means the same as none.
+// through. A zero operand of any kind is accepted, as it means the same as none. So is the
+// value "0", with which PHP's aternos/etcd compares a version.
 func checkCompare(c *pb.Compare) error {
 	_, knownTarget := pb.Compare_CompareTarget_name[int32(c.GetTarget())]
 	_, knownResult := pb.Compare_CompareResult_name[int32(c.GetResult())]
@@ -111,7 +112,7 @@ func checkCompare(c *pb.Compare) error {
 	case c.GetVersion() != 0 && target != pb.Compare_VERSION,
 		c.GetCreateRevision() != 0 && target != pb.Compare_CREATE,
 		c.GetModRevision() != 0 && target != pb.Compare_MOD,
-		len(c.GetValue()) != 0 && target != pb.Compare_VALUE,
+		len(c.GetValue()) != 0 && string(c.GetValue()) != "0" && target != pb.Compare_VALUE,
 		c.GetLease() != 0 && target != pb.Compare_LEASE:
 		return errCompareOperand
 	}

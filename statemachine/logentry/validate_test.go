@@ -168,3 +168,13 @@ func TestCheck_SingleRequests(t *testing.T) {
 		}
 	}
 }
+
+// PHP's aternos/etcd asks whether a key is missing with the target VERSION and the value "0".
+func TestCheckTxn_ZeroAsAValue(t *testing.T) {
+	for value, want := range map[string]error{"": nil, "0": nil, "1": errCompareOperand} {
+		c := &pb.Compare{Key: []byte("k"), TargetUnion: &pb.Compare_Value{Value: []byte(value)}}
+		if err := CheckTxn(&pb.TxnRequest{Compare: []*pb.Compare{c}}, 1); err != want {
+			t.Errorf("a version compared with the value %q: got %v, want %v", value, err, want)
+		}
+	}
+}

@@ -4,7 +4,6 @@
 package apijson
 
 import (
-	"bytes"
 	"fmt"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -12,20 +11,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// phpPlaceholder ends requests of etcd-php and its forks, such as Hyperf's client. They add this
-// field because PHP encodes an empty object as [].
-const phpPlaceholder = `"php-etcd-client":1}`
-
 // Unmarshal decodes one request. The error for an unknown field or enum value names it.
 func Unmarshal(text []byte, m proto.Message) error {
-	if rest, ok := bytes.CutSuffix(text, []byte(phpPlaceholder)); ok {
-		text = append(bytes.Clone(bytes.TrimSuffix(rest, []byte(","))), '}')
-	}
 	proto.Reset(m)
 	if decodePlain(text, m.ProtoReflect()) {
 		return nil
 	}
-	return decodeAny(text, m)
+	return decodeAny(withoutLibraryFields(text), m)
 }
 
 // decodeAny decodes all that a request may be, and gives the reason for a refusal.

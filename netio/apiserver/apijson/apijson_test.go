@@ -19,6 +19,9 @@ func TestUnmarshal_NamesWhatItRefuses(t *testing.T) {
 		{&pb.PutRequest{}, `{"prevKV":true}`, `"prevKV"`},
 		{&pb.LeaseGrantRequest{}, `{"ttl":600}`, `"ttl"`},
 		{&pb.LeaseGrantRequest{}, `{"ttl":600,"php-etcd-client":1}`, `"ttl"`},
+		{&pb.LeaseGrantRequest{}, `{"retry_auth":0,"ttl":600}`, `"ttl"`},
+		{&pb.LeaseGrantRequest{}, `{"retry_auth":0,"TTL":1,"TTL":2}`, `duplicate field "TTL"`},
+		{&pb.LeaseGrantRequest{}, `{"retry_auth":0,"TTL":1`, "proto:"},
 		{&pb.TxnRequest{}, `{"compares":[]}`, `"compares"`},
 		{&pb.TxnRequest{}, `{"compare":[{"result":"NOTEQUAL"}]}`, `"NOTEQUAL"`},
 		{&pb.TxnRequest{}, `{"compare":[{"target":"mod"}]}`, `"mod"`},
@@ -41,6 +44,14 @@ func TestUnmarshal_AcceptsWhatClientsSend(t *testing.T) {
 			RangeEnd: []byte("l"), SortOrder: pb.RangeRequest_DESCEND, SortTarget: pb.RangeRequest_MOD},
 		`{"php-etcd-client":1}`:         &pb.AuthUserListRequest{},
 		`{"TTL":5,"php-etcd-client":1}`: &pb.LeaseGrantRequest{TTL: 5},
+		// Perl's Net::Etcd has its field in each message, in any position.
+		`{"retry_auth":0}`: &pb.StatusRequest{},
+		`{"retry_auth":0,"ID":7587821338341002662,"TTL":2e1}`: &pb.LeaseGrantRequest{
+			ID: 7587821338341002662, TTL: 20},
+		`{"name":"retry_auth","retry_auth":0,"password":"p"}`: &pb.AuthenticateRequest{
+			Name: "retry_auth", Password: "p"},
+		`{"compare":[{"key":"aw==","retry_auth":0}],"retry_auth":0}`: &pb.TxnRequest{
+			Compare: []*pb.Compare{{Key: []byte("k")}}},
 	} {
 		got := want.ProtoReflect().New().Interface()
 		if err := Unmarshal([]byte(text), got); err != nil || !proto.Equal(got, want) {

@@ -171,6 +171,9 @@ func (l *Leader) Tick() {
 		l.runIfDue(taskLeases, 5*l.PollInterval, l.pollLeases)
 		l.runIfDue(taskUsers, l.PollInterval, l.pollUsers)
 		l.runIfDue(taskCompare, l.PollInterval, l.compareIfDue)
+	} else if f.Phase == logentry.Freezing && unprotected(f) {
+		// Only this task resumes the replication, and the promotion waits for that.
+		l.runIfDue(taskUsers, l.PollInterval, l.pollUsers)
 	}
 }
 

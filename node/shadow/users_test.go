@@ -156,6 +156,26 @@ func TestUsers_KeysStayProtectedWhileChangedOnesCannotBeRead(t *testing.T) {
 	}
 }
 
+// The source's authentication is enabled only for a moment, just before the promotion.
+func TestUsers_APausedShadowResumesDuringAPromotion(t *testing.T) {
+	r := newRigAt(t, format.GuardedShadows, "a").following()
+	r.auth, r.authRevision = true, 6
+	r.pass(5 * time.Second)
+	r.head++
+	r.pass(time.Second)
+	if !unprotected(r.state()) {
+		t.Fatalf("the shadow has not paused: %+v", r.state())
+	}
+	watches := len(r.feeds)
+	r.must(promote)
+	r.auth, r.authRevision = false, 1
+	r.pass(5 * time.Second)
+	r.want(logentry.Freezing)
+	if r.state().RootOnly || len(r.feeds) == watches {
+		t.Errorf("the shadow does not resume: %+v", r.state())
+	}
+}
+
 func TestUsers_APausedShadowRetriesWhenItIsFarBehind(t *testing.T) {
 	r := newRigAt(t, format.GuardedShadows, "a").following()
 	r.Backlog = 100

@@ -48,6 +48,7 @@ func (a *app) observe(ctx context.Context, election *concurrency.Election) error
 
 // campaign waits to be elected, prints the leader key, and leads until interrupted.
 func (a *app) campaign(ctx context.Context, c *clientv3.Client, s *concurrency.Session, election *concurrency.Election, proposal string) error {
+	defer a.limitRelease(ctx, c)()
 	progress := a.startProgress(func() string { return "waiting to be elected" })
 	err := election.Campaign(ctx, proposal)
 	progress.stop()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -57,11 +58,27 @@ func (a *app) withSession(cmd *cobra.Command, ttl int, fn func(context.Context, 
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	return orFailure(fn(ctx, c, session), exitError)
+	err = fn(ctx, c, session)
+	if err != nil && c.Ctx().Err() != nil {
+		err = fmt.Errorf("no member has confirmed the release within %v (--command-timeout): the "+
+			"key stays until its TTL has passed", a.global.commandTimeout)
+	}
+	return orFailure(err, exitError)
+}
+
+// limitRelease closes the client one command timeout after an interrupt, unless stop is called
+// first. Package concurrency would otherwise wait forever to delete its key in a cluster that is
+// down.
+func (a *app) limitRelease(interrupted context.Context, c *clientv3.Client) (stop func() bool) {
+	return context.AfterFunc(interrupted, func() {
+		time.AfterFunc(a.global.commandTimeout, func() { c.Close() })
+	})
 }
 
 func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Session, name string, command []string) error {
 	mutex := concurrency.NewMutex(s, name)
+	stopLimit := a.limitRelease(ctx, c)
+	defer stopLimit()
 	progress := a.startProgress(func() string { return "waiting for the lock " + name })
 	err := mutex.Lock(ctx)
 	progress.stop()
@@ -69,6 +86,10 @@ func (a *app) lock(ctx context.Context, c *clientv3.Client, s *concurrency.Sessi
 		return err
 	}
 	if len(command) > 0 {
+		// The command gets the signals, and keeps the lock for as long as it takes to end.
+		if !stopLimit() {
+			return errors.Join(ctx.Err(), mutex.Unlock(c.Ctx()))
+		}
 		return a.runLocked(s, mutex, command)
 	}
 	resp, err := c.Get(ctx, mutex.Key())

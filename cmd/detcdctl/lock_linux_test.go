@@ -2,12 +2,14 @@ package main
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -114,5 +116,34 @@ func TestLock_Command(t *testing.T) {
 			_ = s.Process.Signal(signal)
 			s.ends(code)
 		})
+	}
+}
+
+func TestLock_ASignalEndsItWhileTheClusterIsDown(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	u, cluster := startUndoing(t, serverBinary(t))
+	var commands []*exec.Cmd
+	// The first of each name holds it, and the others wait.
+	for i, args := range []string{"lock l", "lock l", "lock l true", "elect e v", "elect e v"} {
+		s := step{Args: append(strings.Fields(args), "--command-timeout=1s")}
+		c := ourTool(t).command(t.Context(), s, u.address)
+		c.Stderr = new(strings.Builder)
+		u.must(c.Start())
+		commands = append(commands, c)
+		cluster.until("its key exists", func() (bool, string) {
+			keys, err := u.client.Get(t.Context(), "", clientv3.WithPrefix())
+			return err == nil && len(keys.Kvs) == i+1, fmt.Sprint(keys, err)
+		})
+	}
+	cluster.kill()
+	for _, c := range commands {
+		u.must(c.Process.Signal(syscall.SIGTERM))
+	}
+	for _, c := range commands {
+		hung := time.AfterFunc(suite.Timeout(), func() { _ = c.Process.Kill() })
+		if _ = c.Wait(); c.ProcessState.ExitCode() != exitError {
+			t.Errorf("%q: %v, and it says %q", c.Args, c.ProcessState, c.Stderr)
+		}
+		hung.Stop()
 	}
 }

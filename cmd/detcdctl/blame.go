@@ -115,14 +115,15 @@ func (a *app) blameFromBackup(cmd *cobra.Command, f *historyFromFlags, args []st
 	if err != nil {
 		return err
 	}
-	history, authors, err := a.backupHistory(cmd, f, keys, true)
-	if err != nil {
-		return err
-	}
-	if prefix {
-		return a.print(show.BlameRange(history, firstShown(history, limit), authors, a.view(view)))
-	}
-	return a.print(show.Blame([]byte(keys.key), show.Versions(history, authors), limit, a.view(view)))
+	return a.printBackupHistory(cmd, f, keys, true,
+		func(history *pb.WatchResponse, authors show.Authors) error {
+			if prefix {
+				first := firstShown(history, limit)
+				return a.print(show.BlameRange(history, first, authors, a.view(view)))
+			}
+			versions := show.Versions(history, authors)
+			return a.print(show.Blame([]byte(keys.key), versions, limit, a.view(view)))
+		})
 }
 
 // fetchVersions returns the versions of a key. It may exceed limit, as the last version's diff

@@ -107,17 +107,16 @@ func (a *app) history(cmd *cobra.Command, keys keyScan, f historyFlags) error {
 }
 
 func (a *app) historyFromBackup(cmd *cobra.Command, keys keyScan, f historyFlags) error {
-	history, authors, err := a.backupHistory(cmd, &f.backup, keys, f.values)
-	if err != nil {
-		return err
-	}
-	if f.deleted {
-		history.Events = filterDeleted(history.Events)
-	}
-	if !a.showsAuthors() {
-		authors = nil
-	}
-	return a.print(show.HistoryWithAuthors(history, authors, f.values, a.view(f.view)))
+	return a.printBackupHistory(cmd, &f.backup, keys, f.values,
+		func(history *pb.WatchResponse, authors show.Authors) error {
+			if f.deleted {
+				history.Events = filterDeleted(history.Events)
+			}
+			if !a.showsAuthors() {
+				authors = nil
+			}
+			return a.print(show.HistoryWithAuthors(history, authors, f.values, a.view(f.view)))
+		})
 }
 
 // showsAuthors reports whether history prints times and authors, which scripts do not expect.

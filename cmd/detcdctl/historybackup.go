@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -29,29 +30,31 @@ func (f *historyFromFlags) register(c *cobra.Command) {
 	})
 }
 
-// backupHistory is keyScan.history and fetchAuthors for a backup. It needs no cluster.
-func (a *app) backupHistory(cmd *cobra.Command, f *historyFromFlags, keys keyScan,
-	withValues bool) (_ *pb.WatchResponse, _ show.Authors, err error) {
+// printBackupHistory calls print with what keyScan.history and fetchAuthors would return, but from
+// a backup. It needs no cluster.
+func (a *app) printBackupHistory(cmd *cobra.Command, f *historyFromFlags, keys keyScan,
+	withValues bool, print func(*pb.WatchResponse, show.Authors) error) (err error) {
 	q := backups.HistoryQuery{Key: keys.key, End: keys.end, Values: withValues}
 	if f.since != "" {
 		q.Since, err = parse.Time(f.since, time.Now())
 		if err != nil {
-			return nil, nil, badArgs("--since %q: %v", f.since, err)
+			return badArgs("--since %q: %v", f.since, err)
 		}
 	}
 	if err := a.setup(cmd, false); err != nil {
-		return nil, nil, err
+		return err
 	}
 	h, err := a.readHistory(&f.fromFlags, q)
 	if err != nil {
-		return nil, nil, orFailure(err, exitError)
+		return orFailure(err, exitError)
 	}
 	if len(h.Events) == 0 && a.terminal {
 		fmt.Fprintf(a.stderr, "Nothing found: the backup has no such key from revision %d to %d.\n",
 			max(h.First, 1), h.Last)
 	}
-	return &pb.WatchResponse{Header: &pb.ResponseHeader{Revision: h.Last},
-		CompactRevision: h.First, Events: h.Events}, h.Authors, nil
+	err = print(&pb.WatchResponse{Header: &pb.ResponseHeader{Revision: h.Last},
+		CompactRevision: h.First, Events: h.Events}, h.Authors)
+	return cmp.Or(err, orFailure(h.Unverified, exitError))
 }
 
 func (a *app) readHistory(f *fromFlags, q backups.HistoryQuery) (*backups.History, error) {

@@ -17,6 +17,8 @@ type ReplayObserver interface {
 	Loaded(m *statemachine.Machine, at, missed archive.Point)
 	// Applied is called before each compaction, and after the last entry. It must not publish.
 	Applied(*statemachine.Machine)
+	// Mismatched is called if the replayed state, which Applied has seen, is not the leader's.
+	Mismatched(*ObjectError)
 }
 
 // Replay applies the whole log from the last full backup before a time, or else from the oldest.
@@ -69,6 +71,7 @@ func (s *BucketReader) replayAll(catalog *archive.Catalog, since time.Time, outs
 		}
 		if err == nil && r.mismatch != nil {
 			err = r.mismatch
+			o.Mismatched(r.mismatch)
 		}
 		if objectErr, ok := errors.AsType[*ObjectError](err); ok {
 			bad = append(bad, objectErr)

@@ -36,6 +36,9 @@ type History struct {
 	Authors map[int64]*inspectpb.Author
 	// First is the oldest readable revision, or 0 without a compaction. Last is the newest.
 	First, Last int64
+	// Unverified is set if a replay has contradicted the leader's state hash. The events are kept,
+	// as the earlier ones help to find a point to restore.
+	Unverified error
 }
 
 // History replays a bucket's log, and collects the changes of a key range.
@@ -104,6 +107,12 @@ func (c *collector) Applied(m *statemachine.Machine) {
 	c.Last = max(c.Last, m.CompactRevision()) // a shadow compacts its initial copy
 	c.addEvents(m.Changes)
 	c.Last = max(c.Last, m.Revision())
+}
+
+// Mismatched implements offline.ReplayObserver.
+func (c *collector) Mismatched(err *offline.ObjectError) {
+	c.Unverified = cmp.Or(c.Unverified, fmt.Errorf("the changes shown may be wrong, at the latest "+
+		"from this object on: %w. Check the bucket with `detcdutl backup verify`", err))
 }
 
 // addBase adds the versions after Last that exist at a view's oldest readable revision.

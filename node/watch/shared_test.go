@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/detcd/detcd/node/watch"
+	"github.com/detcd/detcd/statemachine"
 )
 
 // Two streams get the same changes. A large event has its own response, and both streams send it
@@ -65,4 +66,26 @@ func eventsOf(p watch.Port, prevKV bool) (all []watch.Response) {
 		}
 	}
 	return all
+}
+
+// Each response of a catch-up repeats the search for its events by key. With a response for each
+// event, the cost would be quadratic.
+func TestShared_ASearchIsNotRepeatedForEachEvent(t *testing.T) {
+	p := &barePort{m: statemachine.New()}
+	const events, others = 100, 2000
+	for i := range events + others {
+		put := &pb.PutRequest{Key: []byte("other")}
+		if i < events {
+			put = &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 10<<10)}
+		}
+		applyTo(t, p.m, &pb.InternalRaftRequest{Put: put})
+	}
+	p.publish()
+	responses, sent := eventsOf(p, false), 0
+	for _, r := range responses {
+		sent += len(r.Message(nil).GetEvents())
+	}
+	if sent != events || len(responses) > 2 {
+		t.Errorf("%d events in %d responses, want %d in at most 2", sent, len(responses), events)
+	}
 }

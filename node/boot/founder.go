@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"time"
 
 	"github.com/detcd/detcd/node"
@@ -121,23 +120,30 @@ func (r *recoverer) stageOwnData(founding *offline.Founding, revisions offline.R
 	return err
 }
 
-// checkBucketNotAhead refuses a survivor that lacks uploaded writes. An outage of the bucket must
-// not prolong that of the cluster.
+// checkBucketNotAhead refuses a survivor that lacks uploaded writes. They may be in a successor
+// that began while it was down. An outage of the bucket must not prolong that of the cluster.
 func (r *recoverer) checkBucketNotAhead() error {
 	own := r.report.Data
 	if len(r.Buckets) == 0 || own.Series == "" {
 		return nil
 	}
-	series, err := archive.ListFrom(r.Buckets[0], own.Series, math.MaxUint64)
+	series, err := archive.ListLatest(r.Buckets[0], own.Series)
 	if err != nil {
 		r.Logger.Log(port.Warn, "cannot check whether the backups are more recent than the "+
 			"survivors", "error", err)
+	}
+	if series == nil {
 		return nil
 	}
 	if end := series.End(); end.Index > own.End().Index && end.Revision > own.Revision {
+		caveat := ""
+		if series.History != own.Series {
+			caveat = fmt.Sprintf(", unless its last writer %q belongs to a clone (the survivors' "+
+				"own series is %s)", series.Head().Writer, own.Series)
+		}
 		return fmt.Errorf("the survivors end at revision %d, but the backups at %v. Recover from "+
-			"the bucket, with series=%s. To lose those writes instead, set --backup-to=off for "+
-			"this recovery", own.Revision, end, own.Series)
+			"the bucket, with series=%s%s. To lose those writes instead, set --backup-to=off for "+
+			"this recovery", own.Revision, end, series.History, caveat)
 	}
 	return nil
 }

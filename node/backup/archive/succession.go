@@ -120,6 +120,38 @@ func ListCandidates(b port.Bucket) (names []string, err error) {
 	return names, nil
 }
 
+// ListLatest returns the catalog, from its last full backup on, of the series in which the cluster
+// of a given series has got furthest: that series or a descendant. A successor is skipped as a
+// clone's if its predecessor has later entries than it began with. That of a quiet cluster's clone
+// cannot be told apart. With an error, latest is the best so far, or nil.
+func ListLatest(b port.Bucket, history string) (latest *Catalog, err error) {
+	latest, err = ListFrom(b, history, math.MaxUint64)
+	if err != nil {
+		return nil, err
+	}
+	s, err := readSuccession(b)
+	if err != nil {
+		return latest, err
+	}
+	// A series has one predecessor, so only the given one can be reached twice.
+	for line := []*Catalog{latest}; len(line) > 0; line = line[1:] {
+		for _, m := range s.successors[line[0].History] {
+			if m.History == history || line[0].End().Index > m.Index {
+				continue
+			}
+			next, err := ListFrom(b, m.History, math.MaxUint64)
+			if err != nil {
+				return latest, err
+			}
+			line = append(line, next)
+			if next.End().Index > latest.End().Index {
+				latest = next
+			}
+		}
+	}
+	return latest, nil
+}
+
 // readReplaced returns a series, after all objects of the predecessors that it replaces.
 func readReplaced(b port.Bucket, history string) (Lineage, error) {
 	l := Alone(history)

@@ -160,6 +160,10 @@ func (b *batch) encode(buf []byte, prevKV bool) (err error) {
 // more than a response of its own.
 const sharedBytesDefault = 8 << 10
 
+// sharedBytesAfterSeek replaces it in a catch-up that finds its events by key. Each batch repeats
+// that search, which may visit thousands of versions, and so costs far more than a copy.
+const sharedBytesAfterSeek = 64 << 10
+
 // maxEventHeadBytes bounds the tags, lengths and type of an encoded event.
 const maxEventHeadBytes = 24
 

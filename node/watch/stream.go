@@ -52,8 +52,8 @@ type Options struct {
 	// the number of log events to scan per key that it visited (default WalkPerLookupDefault).
 	Seek        mvcc.SeekLimits
 	WalkPerLook int
-	// SharedBytes is the minimum size of an event that is not copied (default 8 KiB); see
-	// Response.Shared.
+	// SharedBytes is the minimum size of an event that is not copied (default 8 KiB, or
+	// sharedBytesAfterSeek); see Response.Shared.
 	SharedBytes int
 	// Authorize authorizes the stream's client to read a key range, given in the API's form, in v.
 	// It is called for each new watch, with creating set, and for all watches when users or roles

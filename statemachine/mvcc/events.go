@@ -94,6 +94,9 @@ func (it *EventIterator) Skip(n int64) { it.pos = min(it.pos+n, it.end) }
 // Remaining returns the number of events that Next has yet to return.
 func (it *EventIterator) Remaining() int64 { return it.end - it.pos }
 
+// ByKey reports whether the events are the result of a search by key.
+func (it *EventIterator) ByKey() bool { return it.found != nil }
+
 // Skipped returns the number of keys and versions that EventsIn visited before it abandoned its
 // search by key, or 0 if it did not abandon one.
 func (it *EventIterator) Skipped() int { return it.wasted }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -140,9 +141,27 @@ func (c certificate) logFields() []any {
 // caPool holds the trusted CAs.
 type caPool struct{ *x509.CertPool }
 
+// parseCAPool uses every certificate of a bundle, or fails. AppendCertsFromPEM would silently skip
+// a damaged one, and the labels X509 CERTIFICATE and TRUSTED CERTIFICATE, which etcd accepts.
 func parseCAPool(contents [][]byte) (caPool, error) {
 	pool := caPool{x509.NewCertPool()}
-	if !pool.AppendCertsFromPEM(contents[0]) {
+	count := 0
+	for block, rest := pem.Decode(contents[0]); block != nil; block, rest = pem.Decode(rest) {
+		if !strings.HasSuffix(block.Type, "CERTIFICATE") {
+			continue
+		}
+		count++
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			advice := "replace or remove it"
+			if block.Type == "TRUSTED CERTIFICATE" {
+				advice = "remove its trust data with `openssl x509 -in OLD -out NEW`"
+			}
+			return pool, fmt.Errorf("certificate %d: %w: %s", count, err, advice)
+		}
+		pool.AddCert(c)
+	}
+	if count == 0 {
 		return pool, errors.New("no CA certificate found: expected PEM blocks of the type CERTIFICATE")
 	}
 	return pool, nil

@@ -16,7 +16,9 @@ import (
 // currentMember returns the configuration of the first endpoint to confirm that it has all
 // acknowledged writes. A partitioned member would save an old state, and report success.
 func (a *app) currentMember(configs []*clientv3.Config) (*clientv3.Config, error) {
-	ctx, cancel := a.commandContext()
+	// The time includes connecting and logging in, for which a job may allow more.
+	timeout := max(a.global.commandTimeout, a.global.dialTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	type result struct {
 		config  *clientv3.Config

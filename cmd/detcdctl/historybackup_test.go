@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -33,6 +34,10 @@ func TestHistoryFrom_FailsAfterAHashMismatch(t *testing.T) {
 		if code != exitError || out == "" || !strings.Contains(said, "may be wrong") {
 			t.Errorf("%s: exit %d, %s%s", command, code, out, said)
 		}
+	}
+	verify := exec.Command(processtest.ThisBuild.Binary(t, "detcdutl"), "backup", "verify", from)
+	if out, err := verify.CombinedOutput(); err == nil || !bytes.Contains(out, []byte("state hash")) {
+		t.Errorf("the advised command: %v, %s", err, out)
 	}
 }
 

@@ -147,6 +147,8 @@ var allAdvice = []advice{
 	{"node/offline/archivefork.go", "--to-entry", "a series of bucket format 1 has forked",
 		"node TestUploaded_AnUnlinkedBranchRestoresToTheEndOfAnObject"},
 	{"node/offline/archiverestore.go", "--to-entry", "an object is bad or missing", "cmd/detcdutl TestBackup_OfARealMember"},
+	{"cmd/internal/backups/history.go", "detcdutl backup verify",
+		"a replay contradicts a state hash", "cmd/detcdctl TestHistoryFrom_FailsAfterAHashMismatch"},
 	{"cmd/detcdctl/restorebackup.go", "--to-entry", "two targets are given",
 		"cmd/detcdctl TestRestoreFrom_Bucket"},
 	{"cmd/detcdutl/backuprestore.go", "--to-entry", "further members are to get the same state", "cmd/detcdutl TestBackup_OfARealMember"},

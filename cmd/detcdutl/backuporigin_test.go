@@ -62,3 +62,24 @@ func TestOriginOf(t *testing.T) {
 		}
 	}
 }
+
+// A clone's series is never pruned once it is idle, so in time it looks older than the original's.
+func TestOriginOf_APrunedSeriesDoesNotFollowItsClone(t *testing.T) {
+	original := seriesOf(t, "a 900/2000/900 950/2100/950")
+	clone := seriesOf(t, "b 150/310/25 160/360/30")
+	clone.Origin = archive.Marker{History: "b", Follows: "a", Index: 100}
+	restoredFromClone := seriesOf(t, "c 7/350/40")
+	for _, all := range [][]*archive.Catalog{
+		{original, clone},
+		{original, clone, restoredFromClone},
+		{restoredFromClone, clone, original},
+	} {
+		related := newLineage(all)
+		if o := related.origins["a"]; o != nil {
+			t.Fatalf("the original %v, so the search for its successors would never end", o)
+		}
+		if got := related.successors("a"); len(got) != len(all)-1 {
+			t.Errorf("the original has %d successors among %d series", len(got), len(all))
+		}
+	}
+}

@@ -91,27 +91,38 @@ func newLineage(all []*archive.Catalog) *lineage {
 	for _, c := range all {
 		l.uploads[c.History] = uploadsOf(c)
 	}
+	var firstUploads []archive.Object // of the series without a marker
 	for _, c := range all {
 		if predecessor := c.Origin.Follows; predecessor != "" {
 			later := func(o archive.Object) bool { return o.Index > c.Origin.Index }
 			l.origins[c.History] = &seriesOrigin{Kind: originRestarted, Series: predecessor,
 				Diverged: slices.ContainsFunc(l.uploads[predecessor], later)}
 		} else if own := l.uploads[c.History]; len(own) > 0 {
-			l.origins[c.History] = l.originOf(own[0])
+			firstUploads = append(firstUploads, own[0])
 		}
+	}
+	// Oldest first, so that originOf knows the successors among its candidates.
+	slices.SortStableFunc(firstUploads, func(a, b archive.Object) int {
+		return cmp.Compare(a.UnixMs, b.UnixMs)
+	})
+	for _, first := range firstUploads {
+		l.origins[first.History] = l.originOf(first)
 	}
 	return l
 }
 
-// originOf returns the origin of the series that begins with an object.
+// originOf returns the origin of the series that begins with an object. That is never one of its
+// successors, though these may have older objects once it has been pruned.
 func (l *lineage) originOf(first archive.Object) *seriesOrigin {
 	var older bool
 	// shared is the best match for the series' first state, and latest the last upload before it.
 	var shared, latest archive.Object
 	var predecessor *archive.Catalog
+	successors := l.successors(first.History)
 	for _, c := range l.all {
 		objects := l.uploads[c.History]
-		if c.History == first.History || len(objects) == 0 || objects[0].UnixMs >= first.UnixMs {
+		if c.History == first.History || len(objects) == 0 || objects[0].UnixMs >= first.UnixMs ||
+			slices.Contains(successors, c) {
 			continue
 		}
 		older = true

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -90,6 +91,7 @@ func (a *app) configFromSpec(spec *clientv3.ConfigSpec) (*clientv3.Config, error
 		if err := cleartext.Forbid(config); err != nil {
 			return nil, failure{exitBadArgs, err}
 		}
+		a.requiresTLS = true
 	}
 	a.lastConfig = config
 	return config, nil
@@ -165,6 +167,19 @@ func dial(config *clientv3.Config) (*clientv3.Client, error) {
 		return nil, failure{exitBadConnection, err}
 	}
 	return c, nil
+}
+
+// errPlainURL replaces gRPC's refusal, which advises a change of the program.
+var errPlainURL = errors.New("this URL has no TLS, which --insecure-transport=false or a login " +
+	"for TLS endpoints requires")
+
+// dialMember is dial for a configuration of endpointConfigs. errPlainURL concerns only that
+// endpoint, so the caller goes on to the others.
+func (a *app) dialMember(config *clientv3.Config) (*clientv3.Client, error) {
+	if a.requiresTLS && !cleartext.Encrypts(config, config.Endpoints[0]) {
+		return nil, errPlainURL
+	}
+	return dial(config)
 }
 
 // commandContext returns a context with the command timeout.

@@ -130,7 +130,7 @@ func (a *app) checkAllHealth(configs []*clientv3.Config) (all []show.Health) {
 // checkHealth reads a key, which needs quorum, and lists the alarms.
 func (a *app) checkHealth(config *clientv3.Config) show.Health {
 	h := show.Health{Endpoint: config.Endpoints[0]}
-	c, err := clientv3.New(*config)
+	c, err := a.dialMember(config)
 	if err != nil {
 		h.Error = err.Error()
 		return h
@@ -233,9 +233,18 @@ func (a *app) forEachEndpoint(cmd *cobra.Command, cluster bool, resultName strin
 	if err != nil {
 		return err
 	}
+	report := func(endpoint string, why error) {
+		fmt.Fprintf(a.stderr, "Failed to get the %s of endpoint %s (%v)\n",
+			resultName, endpoint, why)
+		err = endpointError{why}
+	}
 	for _, config := range configs {
 		endpoint := config.Endpoints[0]
-		c, dialErr := dial(config)
+		c, dialErr := a.dialMember(config)
+		if errors.Is(dialErr, errPlainURL) {
+			report(endpoint, dialErr)
+			continue
+		}
 		if dialErr != nil {
 			return dialErr
 		}
@@ -246,8 +255,7 @@ func (a *app) forEachEndpoint(cmd *cobra.Command, cluster bool, resultName strin
 		cancel()
 		c.Close()
 		if queryErr != nil {
-			fmt.Fprintf(a.stderr, "Failed to get the %s of endpoint %s (%v)\n", resultName, endpoint, queryErr)
-			err = endpointError{queryErr}
+			report(endpoint, queryErr)
 		}
 	}
 	return err

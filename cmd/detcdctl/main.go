@@ -54,6 +54,9 @@ type app struct {
 	lastConfig *clientv3.Config // of the latest connection, for diagnosing a failure
 	printer    *show.Printer    // set by setup
 	bulk       bool             // the command receives one large result: see bulkDialOptions
+
+	// requiresTLS is set once a configuration refuses plain URLs: see dialMember.
+	requiresTLS bool
 }
 
 // run executes the command in args, and returns the exit code.

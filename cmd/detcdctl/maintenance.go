@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -52,7 +53,12 @@ func (a *app) defrag(cmd *cobra.Command, cluster bool) error {
 	failed := false
 	for _, config := range configs {
 		endpoint := config.Endpoints[0]
-		c, err := dial(config)
+		c, err := a.dialMember(config)
+		if errors.Is(err, errPlainURL) {
+			fmt.Fprintf(a.stderr, "Failed to defragment etcd member[%s]. (%v)\n", endpoint, err)
+			failed = true
+			continue
+		}
 		if err != nil {
 			return err
 		}

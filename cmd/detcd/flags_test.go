@@ -463,14 +463,16 @@ func TestConfigFile_KeysOfSectionsAreUnknownAtTheTop(t *testing.T) {
 func TestRepairCommand_IsForAShell(t *testing.T) {
 	for _, test := range []struct {
 		args []string
-		file string
 		want string
 	}{
-		{[]string{"--name", "a b", "--data-dir=/x"}, "", `/bin/detcd --name 'a b' --data-dir=/x --repair-from-peers`},
-		{[]string{"--name=it's", "--repair-from-peers"}, "", `/bin/detcd --name="it's" --repair-from-peers`},
-		{[]string{"--config-file", "c.yml"}, "c.yml", `echo 'repair-from-peers: true' >> c.yml && /bin/detcd --config-file c.yml`},
+		{[]string{"--name", "a b", "--data-dir=/x"},
+			`/bin/detcd --name 'a b' --data-dir=/x --repair-from-peers`},
+		{[]string{"--name=it's", "--repair-from-peers"},
+			`/bin/detcd --name="it's" --repair-from-peers`},
+		{[]string{"--config-file", "c.yml"},
+			`/bin/detcd --config-file c.yml --repair-from-peers`},
 	} {
-		if got := repairCommand("/bin/detcd", test.args, test.file); got != test.want {
+		if got := repairCommand("/bin/detcd", test.args); got != test.want {
 			t.Errorf("%q: %s, want %s", test.args, got, test.want)
 		}
 	}

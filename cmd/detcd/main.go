@@ -78,7 +78,6 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	if argErr == nil {
 		argErr = err
 	}
-	configFile := o.configFile(environ)
 	cfg, logger, err := configure(o, argErr, args, environ, interactive)
 	if err != nil {
 		// This configuration is always valid.
@@ -97,7 +96,7 @@ func run(program string, args, environ []string, stdout, stderr io.Writer) int {
 	}
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	return serve(cfg, server.Options{
-		RepairCommand: repairCommand(program, args, configFile),
+		RepairCommand: repairCommand(program, args),
 		ReportedFlags: o.reportedFlags(),
 	}, o.recoverySource(), chartEnv, logger)
 }
@@ -179,19 +178,15 @@ func configure(
 	return cfg, logger, nil
 }
 
-// repairCommand returns the shell command that starts this member with --repair-from-peers. With a
-// configuration file, the flag might conflict, so the command appends the setting to the file
-// instead.
-func repairCommand(program string, args []string, file string) string {
+// repairCommand returns the shell command that starts this member with --repair-from-peers. The
+// flag also applies beside a configuration file, which may be JSON or read-only, and so is not
+// edited. If that file sets the opposite, the start says so.
+func repairCommand(program string, args []string) string {
 	words := append([]string{program}, redactArgs(args)...)
-	if file == "" && !slices.Contains(args, "--repair-from-peers") {
+	if !slices.Contains(args, "--repair-from-peers") {
 		words = append(words, "--repair-from-peers")
 	}
-	command := shellword.Join(words...)
-	if file != "" {
-		command = "echo 'repair-from-peers: true' >> " + shellword.Quote(file) + " && " + command
-	}
-	return command
+	return shellword.Join(words...)
 }
 
 // redactArgs returns the arguments with secrets masked, for the log.

@@ -16,7 +16,7 @@ func TestRepairCommand_WorksWithAnyConfigurationFile(t *testing.T) {
 	} {
 		file := tempFile(t, content)
 		// In place of detcd, echo prints the arguments that it would get.
-		command := repairCommand("echo", []string{"--config-file", file}, file)
+		command := repairCommand("echo", []string{"--config-file", file})
 		args, err := exec.Command("sh", "-c", command).Output()
 		if err != nil {
 			t.Fatal(err)

@@ -96,11 +96,12 @@ func (r *reloader[T]) fails() bool {
 func (r *reloader[T]) read() ([][]byte, error) {
 	contents := make([][]byte, len(r.files))
 	for i, f := range r.files {
-		var err error
-		contents[i], err = os.ReadFile(f)
+		content, err := os.ReadFile(f)
 		if err != nil {
 			return nil, err
 		}
+		// pem.Decode skips a block after a byte order mark. Joined files can have several.
+		contents[i] = bytes.ReplaceAll(content, []byte("\ufeff-----BEGIN"), []byte("-----BEGIN"))
 	}
 	return contents, nil
 }

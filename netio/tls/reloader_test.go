@@ -56,3 +56,28 @@ func TestTrustedCAs_EachIsUsedOrRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestTrustedCAs_JoinedFromFilesOfWindows(t *testing.T) {
+	first, second := tlstest.NewAuthority(t, "first"), tlstest.NewAuthority(t, "second")
+	var bundle string
+	for _, der := range [][]byte{first.Cert.Raw, second.Cert.Raw} {
+		text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+		bundle += "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")
+	}
+	file := filepath.Join(t.TempDir(), "ca")
+	if err := os.WriteFile(file, []byte(bundle), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	own := first.Issue("member", nil)
+	server, err := Open(config.TLS{CertFile: own.CertFile, KeyFile: own.KeyFile,
+		TrustedCAFile: file}, &logbook{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, client := range []*tlstest.Authority{first, second} {
+		served, dialled := meet(t, server, with(showing(client.Issue("client", nil), first)))
+		if served != nil || dialled != nil {
+			t.Errorf("the server: %v, the client: %v", served, dialled)
+		}
+	}
+}

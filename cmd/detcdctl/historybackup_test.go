@@ -35,7 +35,7 @@ func TestHistoryFrom_FailsAfterAHashMismatch(t *testing.T) {
 			t.Errorf("%s: exit %d, %s%s", command, code, out, said)
 		}
 	}
-	verify := exec.Command(processtest.ThisBuild.Binary(t, "detcdutl"), "backup", "verify", from)
+	verify := exec.Command(processtest.ThisBuild.Binary(t, "detcdutl"), "backup", "verify", url)
 	if out, err := verify.CombinedOutput(); err == nil || !bytes.Contains(out, []byte("state hash")) {
 		t.Errorf("the advised command: %v, %s", err, out)
 	}

@@ -142,8 +142,9 @@ func (c certificate) logFields() []any {
 // caPool holds the trusted CAs.
 type caPool struct{ *x509.CertPool }
 
-// parseCAPool uses every certificate of a bundle, or fails. AppendCertsFromPEM would silently skip
-// a damaged one, and the labels X509 CERTIFICATE and TRUSTED CERTIFICATE, which etcd accepts.
+// parseCAPool uses the certificate of every PEM block that decodes, or fails. AppendCertsFromPEM
+// would silently skip a damaged one, and the labels X509 CERTIFICATE and TRUSTED CERTIFICATE, which
+// etcd accepts.
 func parseCAPool(contents [][]byte) (caPool, error) {
 	pool := caPool{x509.NewCertPool()}
 	count := 0

@@ -19,7 +19,7 @@ import (
 // error may pass, and a repair may keep the size and the time.
 const reverifyInterval = time.Minute
 
-// SnapshotFile returns a snapshot file as the source of a recovery. Its reads fail once ctx is done.
+// SnapshotFile returns a snapshot file as the source of a recovery. Reads fail once ctx is done.
 func SnapshotFile(ctx context.Context, path string) boot.Backup {
 	return &snapshotFile{ctx: ctx, path: path}
 }

@@ -5,7 +5,7 @@
 # Docker, pass --user 0. chmod lets the containers' user read its keys; tls itself stays private.
 #
 #   install -d -m 700 tls
-#   docker run --rm --user "$(id -u):$(id -g)" -v "$PWD/tls:$PWD/tls" ghcr.io/detcd/detcd:0.4.0 \
+#   docker run --rm --user "$(id -u):$(id -g)" -v "$PWD/tls:$PWD/tls" ghcr.io/detcd/detcd:0.5.0 \
 #     detcdutl certs "$PWD/tls" --client client \
 #     --member m1=localhost:12379,m1 --member m2=localhost:22379,m2 --member m3=localhost:32379,m3
 #   chmod -R a+rX tls/members/* tls/clients/client
@@ -14,7 +14,7 @@
 #   detcdctl endpoint status -w table
 
 x-member: &member
-  image: ghcr.io/detcd/detcd:0.4.0
+  image: ghcr.io/detcd/detcd:0.5.0
   restart: on-failure
   read_only: true
   cap_drop: [ALL]

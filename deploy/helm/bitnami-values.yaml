@@ -1,5 +1,5 @@
 # Values that run detcd under Bitnami's etcd chart: see docs/helm-chart.md.
-image: {registry: ghcr.io, repository: detcd/detcd, tag: 0.4.0}
+image: {registry: ghcr.io, repository: detcd/detcd, tag: 0.5.0}
 # Otherwise the chart refuses any image but Bitnami's.
 global: {security: {allowInsecureImages: true}}
 

@@ -16,4 +16,4 @@ spec:
     runAsGroup: 0
   containers:
     - name: etcd
-      image: ghcr.io/detcd/detcd:0.4.0
+      image: ghcr.io/detcd/detcd:0.5.0

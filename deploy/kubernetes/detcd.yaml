@@ -98,7 +98,7 @@ spec:
               app.kubernetes.io/name: detcd
       containers:
         - name: detcd
-          image: "ghcr.io/detcd/detcd:0.4.0"
+          image: "ghcr.io/detcd/detcd:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

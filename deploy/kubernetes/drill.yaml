@@ -35,7 +35,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           containers:
             - name: drill
-              image: ghcr.io/detcd/detcd:0.4.0
+              image: ghcr.io/detcd/detcd:0.5.0
               command: [/usr/local/bin/detcdutl]
               args: [backup, verify, $(BACKUP_URL), "--endpoints=http://detcd-client:2379"]
               envFrom:

@@ -11,7 +11,7 @@ import (
 )
 
 // Version is detcd's own version. The Makefile reads it here, for packages and images.
-const Version = "0.4.0"
+const Version = "0.5.0"
 
 // module is detcd's module path, which identifies it in programs that embed it.
 const module = "github.com/detcd/detcd"

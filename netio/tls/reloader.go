@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -100,8 +99,7 @@ func (r *reloader[T]) read() ([][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		// pem.Decode skips a block after a byte order mark. Joined files can have several.
-		contents[i] = bytes.ReplaceAll(content, []byte("\ufeff-----BEGIN"), []byte("-----BEGIN"))
+		contents[i] = withoutByteOrderMarks(content)
 	}
 	return contents, nil
 }
@@ -142,13 +140,16 @@ func (c certificate) logFields() []any {
 // caPool holds the trusted CAs.
 type caPool struct{ *x509.CertPool }
 
-// parseCAPool uses the certificate of every PEM block that decodes, or fails. AppendCertsFromPEM
-// would silently skip a damaged one, and the labels X509 CERTIFICATE and TRUSTED CERTIFICATE, which
-// etcd accepts.
+// parseCAPool uses every certificate, or fails. AppendCertsFromPEM would silently skip a damaged
+// one, and the labels X509 CERTIFICATE and TRUSTED CERTIFICATE, which etcd accepts.
 func parseCAPool(contents [][]byte) (caPool, error) {
 	pool := caPool{x509.NewCertPool()}
+	blocks, err := DecodePEM(contents[0])
+	if err != nil {
+		return pool, err
+	}
 	count := 0
-	for block, rest := pem.Decode(contents[0]); block != nil; block, rest = pem.Decode(rest) {
+	for _, block := range blocks {
 		if !strings.HasSuffix(block.Type, "CERTIFICATE") {
 			continue
 		}

@@ -1,9 +1,7 @@
 package tls
 
 import (
-	"bytes"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
@@ -21,15 +19,19 @@ type revocations map[string]bool
 // file is an error, as it would otherwise revoke less than it should.
 func parseRevocations(contents [][]byte) (revocations, error) {
 	const label = "X509 CRL"
+	blocks, err := DecodePEM(contents[0])
+	if err != nil {
+		return nil, err
+	}
 	lists := contents
-	if block, rest := pem.Decode(contents[0]); block != nil {
+	if len(blocks) > 0 {
 		lists = nil
-		for ; block != nil; block, rest = pem.Decode(rest) {
+		for _, block := range blocks {
 			if block.Type == label {
 				lists = append(lists, block.Bytes)
 			}
 		}
-		if len(lists) == 0 || len(lists) != bytes.Count(contents[0], []byte("-----BEGIN "+label)) {
+		if len(lists) == 0 {
 			return nil, errors.New("no complete CRL found: expected DER, or PEM blocks of the type " +
 				label)
 		}

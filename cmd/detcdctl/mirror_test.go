@@ -216,6 +216,34 @@ func TestMirror_KeepsNoKeyThatIsGone(t *testing.T) {
 	p.runUntil("b/4 b/lock other", func() {}, "--dest-extra-keys=delete")
 }
 
+func TestMirror_NeverDeletesItsSource(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	strip := []string{"--dest-prefix=", "--no-dest-prefix", "--dest-extra-keys=delete"}
+	for name, server := range map[string]string{
+		"detcd": serverBinary(t), "etcd": processtest.StockEtcd.Binary(t, "etcd"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := mirrorPair{t: t, from: startServer(t, server, "")}
+			p.source = connectAs(t, p.from, "")
+			p.to, p.dest = p.from, p.source
+			undoing{t, p.from, p.source}.do(clientv3.OpPut("a/1", ""))
+			o := ourTool(t).run(t, p.step(strip...), p.from)
+			if o.Exit != exitError || !strings.Contains(o.Stderr, "own cluster") {
+				t.Errorf("within one cluster: %+v", o)
+			}
+			p.runUntil("1 a/1", func() {}, append(strip, "--dest-extra-keys=keep")...)
+
+			// Another cluster has the same id, key and revision, as a restored copy may.
+			p.to = startServer(t, server, "")
+			p.dest = connectAs(t, p.to, "")
+			undoing{t, p.to, p.dest}.do(clientv3.OpPut("a/1", ""))
+			undoing{t, p.to, p.dest}.do(clientv3.OpPut("other", ""))
+			p.runUntil("1", func() {}, strip...)
+		})
+	}
+}
+
 // expiringLeases grants leases whose renewal streams end after a minute. The first single renewal
 // fails, and the third finds no lease.
 type expiringLeases struct {

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
 )
 
 // Values of --dest-extra-keys.
@@ -17,6 +19,7 @@ const extraFail, extraDelete, extraKeep = "fail", "delete", "keep"
 const (
 	maxNamedExtraKeys = 20
 	keysPerListing    = 1000
+	probeLeaseSeconds = 61 // unusual, as lease ids of two clusters can coincide
 )
 
 // settleExtraKeys handles the keys in the destination's range that the source lacks at the
@@ -28,6 +31,9 @@ func (m *mirrorer) settleExtraKeys(ctx context.Context, now int64) error {
 	}
 	extra, err := m.extraKeys(ctx, now)
 	if err != nil || len(extra) == 0 {
+		return err
+	}
+	if err := m.refuseOwnSource(ctx, now); err != nil {
 		return err
 	}
 	if m.flags.extraKeys == extraFail {
@@ -47,7 +53,44 @@ func (m *mirrorer) settleExtraKeys(ctx context.Context, now int64) error {
 	return nil
 }
 
-// extraKeys returns those keys in order, by their names at the destination.
+// refuseOwnSource fails if the destination's range contains the source, as when a prefix is
+// stripped within one cluster. The source's keys then look extra, and deleting them would delete
+// their copies too.
+//
+// Clusters with the same flags share their id, so that proves nothing. Instead, both ends must have
+// the source's first key from the same revision, which rules out two namespaces of one cluster. And
+// both must see a new lease, which rules out a restored copy.
+func (m *mirrorer) refuseOwnSource(ctx context.Context, now int64) error {
+	prefix, destPrefix := m.flags.prefix, m.destKey(m.flags.prefix)
+	if prefix == destPrefix || !strings.HasPrefix(prefix, destPrefix) {
+		return nil
+	}
+	first := []clientv3.OpOption{
+		clientv3.WithPrefix(), clientv3.WithRev(now), clientv3.WithKeysOnly(), clientv3.WithLimit(1),
+	}
+	source, err := m.source.Get(ctx, prefix, first...)
+	if err != nil || len(source.Kvs) == 0 {
+		return err
+	}
+	dest, err := m.dest.Get(ctx, prefix, first...)
+	switch {
+	case errors.Is(err, rpctypes.ErrFutureRev), errors.Is(err, rpctypes.ErrCompacted):
+		return nil // another cluster, as the source has that revision
+	case err != nil || len(dest.Kvs) == 0 || !proto.Equal(dest.Kvs[0], source.Kvs[0]):
+		return err
+	}
+	lease, err := m.leases.dest.Grant(ctx, probeLeaseSeconds)
+	if err != nil {
+		return err
+	}
+	if seen, err := m.source.TimeToLive(ctx, lease.ID); err != nil || seen.GrantedTTL != lease.TTL {
+		return err
+	}
+	return fmt.Errorf("the destination is the source's own cluster, and its range contains %q. "+
+		"Nothing was copied or deleted: pass --dest-extra-keys=keep", prefix)
+}
+
+// extraKeys returns the extra keys in order, by their names at the destination.
 func (m *mirrorer) extraKeys(ctx context.Context, now int64) ([]string, error) {
 	extra := map[string]bool{}
 	err := listKeys(ctx, m.dest, m.destKey(m.flags.prefix), 0, func(key string) { extra[key] = true })

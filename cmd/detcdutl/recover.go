@@ -95,7 +95,9 @@ func printRecovered(out io.Writer, opts *offlinedir.RecoverOptions, revisions *r
 	fmt.Fprintf(out, "The data of cluster %x is kept in %s.\n", result.Before, strings.Join(result.SetAsideDirs, " and "))
 	fmt.Fprintln(out, "Start the member with its previous flags.")
 	for _, m := range result.Kept {
-		fmt.Fprintf(out, "Then start %s with an empty data directory, --initial-cluster-state=existing and --initial-cluster=%s. Promote it: detcdctl member promote %x\n",
+		fmt.Fprintf(out, "Then start %s with an empty data directory, and\n"+
+			"  --initial-cluster-state=existing --initial-cluster=%s\n"+
+			"Promote it: detcdctl member promote %x\n",
 			show.Plain(m.Name), shellword.Quote(result.InitialCluster()), uint64(m.ID))
 	}
 }

@@ -22,7 +22,7 @@ func TestManually_Recover(t *testing.T) {
 		output := m[0].Sh("detcdutl recover --data-dir /var/lib/detcd " +
 			"--keep-members m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380")
 		c[0].Start()
-		kept := regexp.MustCompile(`--initial-cluster=(\S+)\. .* promote (\w+)`).
+		kept := regexp.MustCompile(`--initial-cluster=(\S+)\s.* promote (\w+)`).
 			FindAllStringSubmatch(output, -1)
 		for i, printed := range kept {
 			joiner := c[1+i]

@@ -92,6 +92,9 @@ and the member's own --name and --initial-advertise-peer-urls. Start the members
 			}
 			warnIfFrozen(c.ErrOrStderr(), result)
 			_, err = fmt.Fprintf(p.out, "%s holds member %x of cluster %x, at revision %d.\n", opts.DataDir, uint64(result.Member), result.Cluster, result.Revision)
+			if revisions.first(result.Revision) == 0 {
+				revisions.printFirst(c.ErrOrStderr(), result.Revision, true)
+			}
 			return err
 		},
 	}

@@ -7,24 +7,30 @@ import (
 	"regexp"
 )
 
-// pemStart matches the first line of a PEM block, unless that is commented out.
-var pemStart = regexp.MustCompile(`(?m)^[^#\n]*-----BEGIN `)
+// pemStart matches the first line of a PEM block, and captures the text before the marker.
+var pemStart = regexp.MustCompile(`(?m)^(.*?)-----BEGIN `)
 
 // DecodePEM returns all blocks of a file, or fails. pem.Decode silently skips a damaged block, so a
 // bundle would lose a CA, and a CRL file would revoke less than it should.
-func DecodePEM(text []byte) ([]*pem.Block, error) {
+func DecodePEM(text []byte) (blocks []*pem.Block, err error) {
 	text = withoutByteOrderMarks(text)
-	starts := pemStart.FindAllIndex(text, -1)
-	blocks := make([]*pem.Block, len(starts))
+	starts := pemStart.FindAllSubmatchIndex(text, -1)
 	for i, start := range starts {
-		end := len(text)
+		part := text[start[0]:]
 		if i+1 < len(starts) {
-			end = starts[i+1][0]
+			part = text[start[0]:starts[i+1][0]]
 		}
-		if blocks[i], _ = pem.Decode(text[start[0]:end]); blocks[i] == nil {
-			return nil, fmt.Errorf("the PEM block at line %d is incomplete, indented or damaged: "+
-				"repair or remove it", 1+bytes.Count(text[:start[0]], []byte("\n")))
+		before := bytes.TrimSpace(text[start[2]:start[3]])
+		if len(before) > 0 && !bytes.Contains(part, []byte("\n-----END ")) {
+			continue // both markers are commented out
 		}
+		block, _ := pem.Decode(part)
+		if block == nil {
+			return nil, fmt.Errorf("the PEM block at line %d is incomplete or damaged, or its "+
+				"BEGIN or END is not alone on a line: repair or remove it",
+				1+bytes.Count(text[:start[0]], []byte("\n")))
+		}
+		blocks = append(blocks, block)
 	}
 	return blocks, nil
 }

@@ -117,6 +117,10 @@ func equalContents(a, b [][]byte) bool {
 type certificate struct{ *tls.Certificate }
 
 func parseCertificate(contents [][]byte) (certificate, error) {
+	// X509KeyPair would accept a chain whose last certificate is half written.
+	if _, err := DecodePEM(contents[0]); err != nil {
+		return certificate{}, err
+	}
 	c, err := tls.X509KeyPair(contents[0], contents[1])
 	return certificate{&c}, err
 }

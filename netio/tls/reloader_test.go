@@ -81,3 +81,22 @@ func TestTrustedCAs_JoinedFromFilesOfWindows(t *testing.T) {
 		}
 	}
 }
+
+// Without its intermediate, clients could not verify the member.
+func TestCertificate_AHalfWrittenChainIsRefused(t *testing.T) {
+	ca := tlstest.NewAuthority(t, "ca")
+	own := ca.Issue("member", nil)
+	leaf, certErr := os.ReadFile(own.CertFile)
+	key, keyErr := os.ReadFile(own.KeyFile)
+	if certErr != nil || keyErr != nil {
+		t.Fatal(certErr, keyErr)
+	}
+	chain := slices.Concat(leaf,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}))
+	if _, err := parseCertificate([][]byte{slices.Concat(chain, key), key}); err != nil {
+		t.Errorf("a whole chain, joined with its key: %v", err)
+	}
+	if _, err := parseCertificate([][]byte{chain[:len(chain)-100], key}); err == nil {
+		t.Error("a chain that is cut off was accepted")
+	}
+}

@@ -1,7 +1,9 @@
 package tls
 
 import (
+	"bytes"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"math/big"
@@ -15,29 +17,15 @@ import (
 // applies even if its issuer's name differs from the certificate's.
 type revocations map[string]bool
 
-// parseRevocations accepts one CRL in DER, as etcd does, or several in PEM. A wrong or half-written
-// file is an error, as it would otherwise revoke less than it should.
+// parseRevocations accepts CRLs in DER or in PEM. A wrong or half-written file is an error, as it
+// would otherwise revoke less than it should.
 func parseRevocations(contents [][]byte) (revocations, error) {
-	const label = "X509 CRL"
-	blocks, err := DecodePEM(contents[0])
+	der, err := revocationsInDER(contents[0])
 	if err != nil {
 		return nil, err
 	}
-	lists := contents
-	if len(blocks) > 0 {
-		lists = nil
-		for _, block := range blocks {
-			if block.Type == label {
-				lists = append(lists, block.Bytes)
-			}
-		}
-		if len(lists) == 0 {
-			return nil, errors.New("no complete CRL found: expected DER, or PEM blocks of the type " +
-				label)
-		}
-	}
 	r := revocations{}
-	for _, der := range lists {
+	for {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
 			return nil, err
@@ -45,8 +33,33 @@ func parseRevocations(contents [][]byte) (revocations, error) {
 		for _, c := range list.RevokedCertificateEntries {
 			r[c.SerialNumber.String()] = true
 		}
+		// Go's parser ignores what follows the first CRL.
+		if der = bytes.TrimLeft(der[len(list.Raw):], " \t\r\n\x00"); len(der) == 0 {
+			return r, nil
+		}
 	}
-	return r, nil
+}
+
+// revocationsInDER returns the CRLs of a file, one after the other.
+func revocationsInDER(content []byte) (der []byte, err error) {
+	const label = "X509 CRL"
+	blocks, err := DecodePEM(content)
+	if err != nil || len(blocks) == 0 {
+		return content, err
+	}
+	if bytes.IndexByte(content, asn1.TagOID) >= 0 { // in every DER file, and in no text
+		return nil, errors.New("the file mixes DER and PEM: convert each CRL with `openssl crl`")
+	}
+	for _, block := range blocks {
+		if block.Type == label {
+			der = append(der, block.Bytes...)
+		}
+	}
+	if der == nil {
+		return nil, errors.New("no complete CRL found: expected DER, or PEM blocks of the type " +
+			label)
+	}
+	return der, nil
 }
 
 func (r revocations) logFields() []any { return []any{"revoked", len(r)} }

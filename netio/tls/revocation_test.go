@@ -27,9 +27,15 @@ func TestRevocations_SurviveAWrongFile(t *testing.T) {
 	}
 	caText := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Cert.Raw}))
 	empty, full := crl(), crl(app)
+	der := func(text string) string {
+		block, _ := pem.Decode([]byte(text))
+		return string(block.Bytes)
+	}
 	server, _ := open(t, config)
 	for text, valid := range map[string]bool{
 		caText: false, empty + full[:len(full)/2]: false, caText + empty + full: true,
+		der(empty) + der(full): true, der(full) + "\n": true, empty + der(full): false,
+		der(full) + empty: false, empty + "# second CA" + full: false,
 	} {
 		if err := os.WriteFile(config.CRLFile, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

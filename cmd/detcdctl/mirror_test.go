@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/namespace"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -176,7 +177,9 @@ func (p mirrorPair) await(want string) {
 	var keys []string
 	if !processtest.Poll(suite.Timeout(), 20*time.Millisecond, func() bool {
 		keys = nil
-		err := listKeys(p.t.Context(), p.dest, "", 0, func(key string) { keys = append(keys, key) })
+		err := listKeys(p.t.Context(), p.dest, "", 0, func(key string, _ int64) {
+			keys = append(keys, key)
+		})
 		return err == nil && strings.Join(keys, " ") == want
 	}) {
 		p.t.Fatalf("the destination has %q, want %s", keys, want)
@@ -232,6 +235,10 @@ func TestMirror_NeverDeletesItsSource(t *testing.T) {
 			if o.Exit != exitError || !strings.Contains(o.Stderr, "own cluster") {
 				t.Errorf("within one cluster: %+v", o)
 			}
+			o = ourTool(t).run(t, p.step(append(strip, "--prefix=A/")...), p.from)
+			if o.Exit != exitError || !strings.Contains(o.Stderr, "own cluster") {
+				t.Errorf("with a mistyped prefix: %+v", o)
+			}
 			p.runUntil("1 a/1", func() {}, append(strip, "--dest-extra-keys=keep")...)
 
 			// Another cluster has the same id, key and revision, as a restored copy may.
@@ -242,6 +249,30 @@ func TestMirror_NeverDeletesItsSource(t *testing.T) {
 			p.runUntil("1", func() {}, strip...)
 		})
 	}
+}
+
+// Package namespace is what a proxy with --namespace applies.
+func TestMirror_BetweenNamespacesOfOneCluster(t *testing.T) {
+	suite.Long(t, suite.RealTime)
+	t.Parallel()
+	p := mirrorPair{t: t, from: startServer(t, serverBinary(t), "")}
+	p.source, p.dest = connectAs(t, p.from, ""), connectAs(t, p.from, "")
+	undoing{t, p.from, p.dest}.do(
+		clientv3.OpPut("a/1", ""), clientv3.OpPut("b/2", ""), clientv3.OpPut("other", ""))
+	p.source.KV = namespace.NewKV(p.source.KV, "a/")
+	deleteExtraKeys := func(destNamespace string) error {
+		m := &mirrorer{flags: &mirrorFlags{extraKeys: extraDelete}, source: p.source,
+			dest:   namespace.NewKV(p.dest, destNamespace),
+			leases: newMirrorLeases(p.source, p.dest, nil)}
+		return m.settleExtraKeys(t.Context(), 0)
+	}
+	if err := deleteExtraKeys(""); err == nil || !strings.Contains(err.Error(), "own cluster") {
+		t.Errorf("into the whole cluster: %v", err)
+	}
+	if err := deleteExtraKeys("b/"); err != nil {
+		t.Errorf("into another namespace: %v", err)
+	}
+	p.await("a/1 other")
 }
 
 // expiringLeases grants leases whose renewal streams end after a minute. The first single renewal

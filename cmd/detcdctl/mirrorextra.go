@@ -10,7 +10,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/protobuf/proto"
 )
 
 // Values of --dest-extra-keys.
@@ -29,17 +28,24 @@ func (m *mirrorer) settleExtraKeys(ctx context.Context, now int64) error {
 	if m.flags.extraKeys == extraKeep {
 		return nil
 	}
-	extra, err := m.extraKeys(ctx, now)
+	found, err := m.compareRanges(ctx, now)
+	extra := found.extra
 	if err != nil || len(extra) == 0 {
 		return err
 	}
-	if err := m.refuseOwnSource(ctx, now); err != nil {
-		return err
+	if found.mayOverlap {
+		if err := m.refuseOwnCluster(ctx); err != nil {
+			return err
+		}
 	}
 	if m.flags.extraKeys == extraFail {
+		advice := "pass --dest-extra-keys=delete or --dest-extra-keys=keep"
+		if found.sourceIsEmpty {
+			advice = "the source's range is empty, so check --endpoints and --prefix, or pass " +
+				"--dest-extra-keys=keep"
+		}
 		return fmt.Errorf("the destination has keys that the source lacks (%d in all): %q. Nothing "+
-			"was copied: pass --dest-extra-keys=delete or --dest-extra-keys=keep",
-			len(extra), extra[:min(len(extra), maxNamedExtraKeys)])
+			"was copied: %s", len(extra), extra[:min(len(extra), maxNamedExtraKeys)], advice)
 	}
 	for keys := range slices.Chunk(extra, int(max(m.flags.maxTxnOps, 1))) {
 		var ops []clientv3.Op
@@ -53,32 +59,9 @@ func (m *mirrorer) settleExtraKeys(ctx context.Context, now int64) error {
 	return nil
 }
 
-// refuseOwnSource fails if the destination's range contains the source, as when a prefix is
-// stripped within one cluster. The source's keys then look extra, and deleting them would delete
-// their copies too.
-//
-// Clusters with the same flags share their id, so that proves nothing. Instead, both ends must have
-// the source's first key from the same revision, which rules out two namespaces of one cluster. And
-// both must see a new lease, which rules out a restored copy.
-func (m *mirrorer) refuseOwnSource(ctx context.Context, now int64) error {
-	prefix, destPrefix := m.flags.prefix, m.destKey(m.flags.prefix)
-	if prefix == destPrefix || !strings.HasPrefix(prefix, destPrefix) {
-		return nil
-	}
-	first := []clientv3.OpOption{
-		clientv3.WithPrefix(), clientv3.WithRev(now), clientv3.WithKeysOnly(), clientv3.WithLimit(1),
-	}
-	source, err := m.source.Get(ctx, prefix, first...)
-	if err != nil || len(source.Kvs) == 0 {
-		return err
-	}
-	dest, err := m.dest.Get(ctx, prefix, first...)
-	switch {
-	case errors.Is(err, rpctypes.ErrFutureRev), errors.Is(err, rpctypes.ErrCompacted):
-		return nil // another cluster, as the source has that revision
-	case err != nil || len(dest.Kvs) == 0 || !proto.Equal(dest.Kvs[0], source.Kvs[0]):
-		return err
-	}
+// refuseOwnCluster fails if both ends are one cluster. Clusters with the same flags share their id,
+// and a restored copy has the same keys. So it tests whether both ends see a new lease.
+func (m *mirrorer) refuseOwnCluster(ctx context.Context) error {
 	lease, err := m.leases.dest.Grant(ctx, probeLeaseSeconds)
 	if err != nil {
 		return err
@@ -86,38 +69,65 @@ func (m *mirrorer) refuseOwnSource(ctx context.Context, now int64) error {
 	if seen, err := m.source.TimeToLive(ctx, lease.ID); err != nil || seen.GrantedTTL != lease.TTL {
 		return err
 	}
-	return fmt.Errorf("the destination is the source's own cluster, and its range contains %q. "+
-		"Nothing was copied or deleted: pass --dest-extra-keys=keep", prefix)
+	return errors.New("the destination is the source's own cluster, and their ranges overlap. " +
+		"Nothing was copied or deleted: choose another range, or pass --dest-extra-keys=keep")
 }
 
-// extraKeys returns the extra keys in order, by their names at the destination.
-func (m *mirrorer) extraKeys(ctx context.Context, now int64) ([]string, error) {
-	extra := map[string]bool{}
-	err := listKeys(ctx, m.dest, m.destKey(m.flags.prefix), 0, func(key string) { extra[key] = true })
+// rangeComparison is how the destination's range differs from the source's.
+type rangeComparison struct {
+	// extra has the keys that the source lacks, in order, by their names at the destination.
+	extra         []string
+	sourceIsEmpty bool
+	// mayOverlap is set if the ranges share keys, should both be in one cluster. The source's own
+	// keys can then look extra, and deleting them would delete their copies too.
+	mayOverlap bool
+}
+
+// compareRanges lists both ranges, the source's at the revision now.
+func (m *mirrorer) compareRanges(ctx context.Context, now int64) (c rangeComparison, err error) {
+	prefix, destPrefix := m.flags.prefix, m.destKey(m.flags.prefix)
+	extra, createdAt := map[string]bool{}, map[int64][]string{}
+	err = listKeys(ctx, m.dest, destPrefix, 0, func(key string, created int64) {
+		extra[key] = true
+		createdAt[created] = append(createdAt[created], key)
+	})
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the destination's keys (--dest-extra-keys=keep skips "+
+		return c, fmt.Errorf("cannot list the destination's keys (--dest-extra-keys=keep skips "+
 			"this): %w", err)
 	}
 	if len(extra) == 0 {
-		return nil, nil
+		return c, nil
 	}
-	inSource := func(key string) { delete(extra, m.destKey(key)) }
-	if err := listKeys(ctx, m.source, m.flags.prefix, now, inSource); err != nil {
-		return nil, err
+	c.sourceIsEmpty = true
+	inSource := func(key string, created int64) {
+		delete(extra, m.destKey(key))
+		c.sourceIsEmpty = false
+		// Through a proxy with a namespace, the same key has a shorter name.
+		c.mayOverlap = c.mayOverlap || slices.ContainsFunc(createdAt[created], func(k string) bool {
+			return strings.HasSuffix(k, key) || strings.HasSuffix(key, k)
+		})
+	}
+	if err := listKeys(ctx, m.source, prefix, now, inSource); err != nil {
+		return c, err
 	}
 	// The deletions from --rev on are still to be mirrored, so their keys are not extra.
 	if before := m.flags.rev - 1; len(extra) > 0 && 0 < before && before < now {
-		err := listKeys(ctx, m.source, m.flags.prefix, before, inSource)
+		err := listKeys(ctx, m.source, prefix, before, inSource)
 		if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
-			return nil, err
+			return c, err
 		}
 	}
-	return slices.Sorted(maps.Keys(extra)), nil
+	if c.sourceIsEmpty {
+		c.mayOverlap = prefix != destPrefix && strings.HasPrefix(prefix, destPrefix)
+	}
+	c.extra = slices.Sorted(maps.Keys(extra))
+	return c, nil
 }
 
 // listKeys visits the keys with a prefix at a revision. With 0, each page is the latest.
 func listKeys(
-	ctx context.Context, kv clientv3.KV, prefix string, revision int64, visit func(key string),
+	ctx context.Context, kv clientv3.KV, prefix string, revision int64,
+	visit func(key string, createRevision int64),
 ) error {
 	end := clientv3.WithRange(clientv3.GetPrefixRangeEnd(prefix))
 	for from := max(prefix, "\x00"); ; {
@@ -127,7 +137,7 @@ func listKeys(
 			return err
 		}
 		for _, found := range page.Kvs {
-			visit(string(found.Key))
+			visit(string(found.Key), found.CreateRevision)
 		}
 		if !page.More {
 			return nil

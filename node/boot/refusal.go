@@ -36,7 +36,7 @@ func (s *Start) recoveryAdvice() string {
 	text := "start with --repair-from-peers" + s.repairCommandHint()
 	if !s.hasInitialPeers() { // it bootstrapped as a single member
 		text += ", and with --initial-cluster=" + intact.InitialCluster(s.Name) +
-			" as the peers to contact"
+			" as the peers to contact (set that in the configuration file, if it has one)"
 	}
 	text += ": a new member then replaces this one and replicates the data from its peers, which " +
 		"must have quorum. Do not start it with empty directories or from an older copy: the " +

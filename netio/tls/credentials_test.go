@@ -400,9 +400,9 @@ func TestOpen_SaysWhatIsWrong(t *testing.T) {
 		"ClientKeyFile and ClientCertFile must both be present":    {DialKeyFile: one.KeyFile},
 		"AllowedCNs and AllowedHostnames are mutually exclusive":   {AllowedCNs: []string{"a"}, AllowedHostnames: []string{"b"}},
 		one.CertFile + ", " + other.KeyFile + ": tls: private key": {CertFile: one.CertFile, KeyFile: other.KeyFile},
-		none:                                {CertFile: one.CertFile, KeyFile: one.KeyFile, TrustedCAFile: none},
-		empty + ": no CA certificate found": {TrustedCAFile: empty},
-		empty + ": x509: malformed":         {CertFile: one.CertFile, KeyFile: one.KeyFile, CRLFile: empty},
+		none:                                      {CertFile: one.CertFile, KeyFile: one.KeyFile, TrustedCAFile: none},
+		empty + ": no CA certificate found":       {TrustedCAFile: empty},
+		empty + ": CRL 1: x509: malformed":        {CertFile: one.CertFile, KeyFile: one.KeyFile, CRLFile: empty},
 		one.KeyFile + ": no CA certificate found": {TrustedCAFile: one.KeyFile},
 	} {
 		if _, err := Open(c, &logbook{}); err == nil || !strings.Contains(err.Error(), want) {

@@ -7,8 +7,8 @@ import (
 	"regexp"
 )
 
-// pemStart matches the first line of a PEM block, and captures the text before the marker.
-var pemStart = regexp.MustCompile(`(?m)^(.*?)-----BEGIN `)
+// pemStart matches the first line of a PEM block, also in UTF-16. It captures a comment's sign.
+var pemStart = regexp.MustCompile(`(?m)^[ \t]*(#|;|//)?.*?(?:-----BEGIN |-\x00B\x00E\x00G\x00)`)
 
 // DecodePEM returns all blocks of a file, or fails. pem.Decode silently skips a damaged block, so a
 // bundle would lose a CA, and a CRL file would revoke less than it should.
@@ -20,8 +20,7 @@ func DecodePEM(text []byte) (blocks []*pem.Block, err error) {
 		if i+1 < len(starts) {
 			part = text[start[0]:starts[i+1][0]]
 		}
-		before := bytes.TrimSpace(text[start[2]:start[3]])
-		if len(before) > 0 && !bytes.Contains(part, []byte("\n-----END ")) {
+		if inComment := start[2] >= 0; inComment && !bytes.Contains(part, []byte("\n-----END ")) {
 			continue // both markers are commented out
 		}
 		block, _ := pem.Decode(part)

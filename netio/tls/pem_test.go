@@ -1,6 +1,7 @@
 package tls
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -22,6 +23,8 @@ func TestDecodePEM_SkipsNoBlock(t *testing.T) {
 		"other comments":   {prefixed(";") + "# from -----BEGIN to -----END\n", 2},
 		"after a comment":  {"# second CA" + block, 0},
 		"on one line":      {strings.ReplaceAll(block, "\n", " ") + "\n", 0},
+		"quoted":           {strconv.Quote(block) + "\n", 0},
+		"UTF-16":           {"\xff\xfe" + strings.Join(strings.Split(block, ""), "\x00") + "\n", 0},
 		"bad base64":       {strings.Replace(block, "YWJj", "YW*j", 1), 0},
 		"no last line":     {"-----BEGIN CERTIFICATE-----\nYWJj\n", 0},
 		"no final newline": {strings.TrimSpace(block), 0},

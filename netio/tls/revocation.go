@@ -25,10 +25,10 @@ func parseRevocations(contents [][]byte) (revocations, error) {
 		return nil, err
 	}
 	r := revocations{}
-	for {
+	for count := 1; ; count++ {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("CRL %d: %w: replace or remove it", count, err)
 		}
 		for _, c := range list.RevokedCertificateEntries {
 			r[c.SerialNumber.String()] = true

@@ -128,12 +128,13 @@ type mirrorer struct {
 
 // run returns only on an error.
 func (m *mirrorer) run(ctx context.Context) error {
-	current, err := m.source.Get(ctx, cmp.Or(m.flags.prefix, "\x00"), clientv3.WithCountOnly())
+	current, err := m.source.Get(ctx, m.flags.prefix,
+		clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {
 		return err
 	}
 	now := current.Header.GetRevision()
-	if err := m.settleExtraKeys(ctx, now); err != nil {
+	if err := m.settleExtraKeys(ctx, now, current.Count == 0); err != nil {
 		return err
 	}
 	if err := m.syncBase(ctx, now); err != nil {

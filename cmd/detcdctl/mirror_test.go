@@ -177,9 +177,7 @@ func (p mirrorPair) await(want string) {
 	var keys []string
 	if !processtest.Poll(suite.Timeout(), 20*time.Millisecond, func() bool {
 		keys = nil
-		err := listKeys(p.t.Context(), p.dest, "", 0, func(key string, _ int64) {
-			keys = append(keys, key)
-		})
+		err := listKeys(p.t.Context(), p.dest, "", 0, func(key string) { keys = append(keys, key) })
 		return err == nil && strings.Join(keys, " ") == want
 	}) {
 		p.t.Fatalf("the destination has %q, want %s", keys, want)
@@ -246,13 +244,17 @@ func TestMirror_NeverDeletesItsSource(t *testing.T) {
 			p.dest = connectAs(t, p.to, "")
 			undoing{t, p.to, p.dest}.do(clientv3.OpPut("a/1", ""))
 			undoing{t, p.to, p.dest}.do(clientv3.OpPut("other", ""))
+			o = ourTool(t).run(t, p.step(strip[0], strip[1], "--prefix=A/"), p.from)
+			if o.Exit != exitError || strings.Contains(o.Stderr, "=delete") {
+				t.Errorf("an empty source must not advise a deletion: %+v", o)
+			}
 			p.runUntil("1", func() {}, strip...)
 		})
 	}
 }
 
 // Package namespace is what a proxy with --namespace applies.
-func TestMirror_BetweenNamespacesOfOneCluster(t *testing.T) {
+func TestMirror_FromANamespaceIntoItsCluster(t *testing.T) {
 	suite.Long(t, suite.RealTime)
 	t.Parallel()
 	p := mirrorPair{t: t, from: startServer(t, serverBinary(t), "")}
@@ -260,17 +262,17 @@ func TestMirror_BetweenNamespacesOfOneCluster(t *testing.T) {
 	undoing{t, p.from, p.dest}.do(
 		clientv3.OpPut("a/1", ""), clientv3.OpPut("b/2", ""), clientv3.OpPut("other", ""))
 	p.source.KV = namespace.NewKV(p.source.KV, "a/")
-	deleteExtraKeys := func(destNamespace string) error {
-		m := &mirrorer{flags: &mirrorFlags{extraKeys: extraDelete}, source: p.source,
-			dest:   namespace.NewKV(p.dest, destNamespace),
+	deleteExtraKeys := func(prefix, destPrefix string) error {
+		flags := &mirrorFlags{extraKeys: extraDelete, prefix: prefix, destPrefix: destPrefix}
+		m := &mirrorer{flags: flags, source: p.source, dest: p.dest,
 			leases: newMirrorLeases(p.source, p.dest, nil)}
-		return m.settleExtraKeys(t.Context(), 0)
+		return m.settleExtraKeys(t.Context(), 0, false)
 	}
-	if err := deleteExtraKeys(""); err == nil || !strings.Contains(err.Error(), "own cluster") {
+	if err := deleteExtraKeys("", ""); err == nil || !strings.Contains(err.Error(), "own cluster") {
 		t.Errorf("into the whole cluster: %v", err)
 	}
-	if err := deleteExtraKeys("b/"); err != nil {
-		t.Errorf("into another namespace: %v", err)
+	if err := deleteExtraKeys("1", "b/"); err != nil {
+		t.Errorf("into a separate prefix: %v", err)
 	}
 	p.await("a/1 other")
 }

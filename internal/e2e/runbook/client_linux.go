@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 const (
@@ -23,7 +24,9 @@ func (se *Service) ClientURL() string {
 }
 
 // dial connects to this member alone, with the certificates that its machine has now.
-func (se *Service) dial(user string, timeout time.Duration) (*clientv3.Client, error) {
+func (se *Service) dial(
+	user string, timeout time.Duration, options ...grpc.DialOption,
+) (*clientv3.Client, error) {
 	if !se.IsRunning() {
 		return nil, fmt.Errorf("%v is not running", se)
 	}
@@ -31,6 +34,7 @@ func (se *Service) dial(user string, timeout time.Duration) (*clientv3.Client, e
 	if err != nil {
 		return nil, err
 	}
+	config.DialOptions = options
 	return clientv3.New(config)
 }
 

@@ -2,15 +2,20 @@ package runbook
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // protocol is how a contender waits.
@@ -97,7 +102,7 @@ func (c *contender) acquire(s *concurrency.Session) error {
 	case c.protocol == overJSON:
 		return q.apps.json.call(ctx, svc, "lock/lock", lock, &v3lockpb.LockResponse{})
 	}
-	client, err := svc.dial("app", attemptTimeout)
+	client, err := svc.dial("app", attemptTimeout, grpc.WithChainUnaryInterceptor(boundLogin))
 	if err != nil {
 		return err
 	}
@@ -106,6 +111,23 @@ func (c *contender) acquire(s *concurrency.Session) error {
 		_, err = v3electionpb.NewElectionClient(client.ActiveConnection()).Campaign(ctx, campaign)
 	} else {
 		_, err = v3lockpb.NewLockClient(client.ActiveConnection()).Lock(ctx, lock)
+	}
+	return err
+}
+
+// boundLogin gives a login a timeout. clientv3 renews a lapsed token within the call that found it
+// lapsed, and waits for a connection as long as that call may. With a single endpoint that is gone
+// for good, a wait for a lock would never end, while another client renews its lease.
+func boundLogin(ctx context.Context, method string, request, response any, conn *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if method != pb.Auth_Authenticate_FullMethodName {
+		return invoke(ctx, method, request, response, conn, options...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	err := invoke(ctx, method, request, response, conn, options...)
+	if status.Code(err) == codes.DeadlineExceeded {
+		return errors.New("the login timed out") // clientv3 would retry after gRPC's error
 	}
 	return err
 }

@@ -21,7 +21,7 @@ data:
   recovery: ""
   replicas: "3"
   tls: "off"
-  pod-template: "6df22763d0569da3"
+  pod-template: "75e6868ad7d8fe40"
 ---
 apiVersion: v1
 kind: Service

@@ -15,7 +15,9 @@ import (
 
 const registerClients, registerKeys = 5, 2
 
-// registers are a few keys whose clients contend, and never retry a request.
+// registers are a few keys whose clients contend, and never retry a request. After a failed write,
+// a client reads that key until it gets a response. An outage would otherwise add hundreds of
+// writes of unknown outcome, among which the search cannot decide.
 type registers struct{ recorder *linearizability.Recorder }
 
 func startRegisters(p *Phase) *registers {
@@ -23,9 +25,17 @@ func startRegisters(p *Phase) *registers {
 	for number := range registerClients {
 		name := fmt.Sprint("client ", number)
 		var versions [registerKeys]int64 // the last that the client has read
+		var i int                        // the key
+		var writeFailed bool
 		p.spawn(p.App, 10*time.Millisecond, func(ctx context.Context, c *client) error {
-			i := c.rand.IntN(registerKeys)
-			request := c.randomRegisterRequest(numberedKey(p.prefix("reg"), i), versions[i])
+			if !writeFailed {
+				i = c.rand.IntN(registerKeys)
+			}
+			key := numberedKey(p.prefix("reg"), i)
+			var request proto.Message = &pb.RangeRequest{Key: key}
+			if !writeFailed {
+				request = c.randomRegisterRequest(key, versions[i])
+			}
 			short := abbreviateValues(proto.Clone(request))
 			resp, err := r.recorder.Call(name, short, func() (proto.Message, error) {
 				resp, err := sendKV(ctx, c.conn, request)
@@ -34,6 +44,8 @@ func startRegisters(p *Phase) *registers {
 				}
 				return abbreviateValues(resp), nil
 			})
+			_, isRead := request.(*pb.RangeRequest)
+			writeFailed = err != nil && (writeFailed || !isRead)
 			if got, ok := resp.(*pb.RangeResponse); ok && len(got.Kvs) > 0 {
 				versions[i] = got.Kvs[0].Version
 			}

@@ -159,7 +159,7 @@ func TestRefusals_AInitialMemberIsToldWhomToAsk(t *testing.T) {
 		t.Fatalf("error %v", err)
 	}
 	_, c.InitialCluster, _ = strings.Cut(err.Error(), "--initial-cluster=")
-	c.InitialCluster, _, _ = strings.Cut(c.InitialCluster, ", ")
+	c.InitialCluster, _, _ = strings.Cut(c.InitialCluster, " ")
 	named := slices.Sorted(strings.SplitSeq(c.InitialCluster, ",")) // they come in the order of their ids
 	if !slices.Equal(named, slices.Sorted(strings.SplitSeq(all, ","))) {
 		t.Fatalf("it does not name %s: %v", all, err)
